@@ -31,6 +31,10 @@ func (s *Session) Resume(ctx context.Context, f *native.Resume, answer func(*nat
 	if err := clientsession.CheckReport(f, maxChannels-1, maxConsumers); err != nil {
 		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid report: %v", err)
 	}
+	mayRead, err := s.resumableQueues(f)
+	if err != nil {
+		return err
+	}
 	l, digest := s.leadership, clientsession.DigestOf(f.Secret, s.permit.Identity(), s.Vhost.Number)
 	l.replaceClient(ctx, digest)
 	former, late, found := l.clients.absent.Claim(digest)
@@ -49,7 +53,7 @@ func (s *Session) Resume(ctx context.Context, f *native.Resume, answer func(*nat
 	if late { // the removal of its shared sources must precede new ones
 		_ = l.system.Wait(ctx) // it fails only if the connection or the leadership is ending
 	}
-	review := clientsession.Review(f, former.Put, s.reviewEnv())
+	review := clientsession.Review(f, former.Put, s.reviewEnv(mayRead))
 	response := &native.ResumeOK{Resumed: true, Consumers: review.Consumers, Deliveries: review.Deliveries}
 	var channels []*Channel
 	if err := s.admitReport(review.Channels); err != nil {
@@ -62,10 +66,23 @@ func (s *Session) Resume(ctx context.Context, f *native.Resume, answer func(*nat
 	return nil
 }
 
-func (s *Session) reviewEnv() clientsession.ReviewEnv {
+// resumableQueues returns the test for the queues that a client may go on reading. The web service is
+// asked in advance, because other consumers wait during the review. It is asked only about the queues
+// of consumers, since the client already has its deliveries.
+func (s *Session) resumableQueues(f *native.Resume) (func(queue string) bool, error) {
+	if !s.permit.UsesService() {
+		return func(queue string) bool { return s.permitConsuming(queue) == nil }, nil
+	}
+	refused := map[string]bool{}
+	for _, c := range f.Consumers {
+		refused[c.Queue] = s.permitConsuming(c.Queue) != nil
+	}
+	return func(queue string) bool { return !refused[queue] }, s.permit.Undecided()
+}
+
+func (s *Session) reviewEnv(mayRead func(queue string) bool) clientsession.ReviewEnv {
 	l := s.leadership
-	return clientsession.ReviewEnv{Machine: l.machine, Dispatcher: l.existingDispatcher,
-		MayRead: func(queue string) bool { return s.permitConsuming(queue) == nil },
+	return clientsession.ReviewEnv{Machine: l.machine, Dispatcher: l.existingDispatcher, MayRead: mayRead,
 		Complete: func(queue uint64, c *link.Consumer) bool {
 			want := Consumer(*c)
 			err := want.ReadArguments(s.Vhost.Name)

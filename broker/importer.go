@@ -71,7 +71,7 @@ func (i *Importer) Definitions(vhost string) *fsm.Definitions {
 // User returns the name of the importing user, or "" if that is neither a stored user nor the
 // default user.
 func (i *Importer) User() string {
-	if i.user == nil || !i.user.IsStored() && !i.control.users.IsDefaultUser(i.user.Name) {
+	if i.user == nil || !auth.IsStoredOrDefault(i.user) {
 		return ""
 	}
 	return i.user.Name

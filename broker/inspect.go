@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/stats/listing"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -16,6 +17,9 @@ import (
 // Vhosts lists the vhosts whose name contains filter.
 func (s *Session) Vhosts(ctx context.Context, filter string) ([]fsm.VhostInfo, error) {
 	if err := s.readBarrier(ctx); err != nil {
+		return nil, err
+	}
+	if err := permit.AskAllVhosts(ctx, s.permit.Access().Principal); err != nil {
 		return nil, err
 	}
 	list := s.machine.Vhosts()

@@ -45,6 +45,7 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 		parametersChanged: make(chan struct{}, 1),
 	}
 	l.context, l.cancel = context.WithCancel(context.Background())
+	l.permits.Context = l.context
 	l.links.context, l.links.cancel = context.WithCancel(context.Background())
 	l.links.resumption, l.links.outgoing = &b.resumption, b.outgoing
 	l.links.serving, l.links.members = make(chan struct{}), map[string]*member{}

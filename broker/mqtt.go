@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -58,8 +59,11 @@ func (s *Session) connectMQTT(ctx context.Context, c fsm.ConnectMQTT) (*fsm.MQTT
 			return nil, err
 		}
 	}
-	info, _ := s.machine.MQTTSession(c.Vhost, c.Client)
-	if err := s.permit.MQTTSession(&info, !c.Clean && info.Expiry > 0); err != nil {
+	info, exists := s.machine.MQTTSession(c.Vhost, c.Client)
+	if exists && info.User != c.User && !c.AnyUser { // the web service is asked only if the answer matters
+		c.AnyUser = s.permit.Queue(auth.Configure, topic.SessionQueue(c.Client)) == nil
+	}
+	if err := cmp.Or(s.permit.MQTTSession(&info, !c.Clean && info.Expiry > 0), s.permit.Undecided()); err != nil {
 		return nil, err
 	}
 	r, err := s.declare(ctx, c)
@@ -92,6 +96,9 @@ func (s *Session) changeSubscriptions(ctx context.Context, c fsm.ChangeSubscript
 			e := AsError(err)
 			outcomes[i], *f = link.Outcome{Code: e.Code, Message: e.Message}, fsm.MQTTFilter{}
 		}
+	}
+	if err := s.permit.Undecided(); err != nil {
+		return nil, 0, err
 	}
 	r, err := s.declare(ctx, c)
 	for i := range r.Parts {

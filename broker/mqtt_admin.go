@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 
@@ -75,7 +74,10 @@ func (s *Session) DeleteRetained(ctx context.Context, name string) (err error) {
 }
 
 func (s *Session) findRetained(p auth.Permission, name string) (fsm.RetainedMessage, error) {
-	if err := cmp.Or(s.permit.Exchange(p, topic.Exchange), s.permit.Topic(p, topic.Exchange, topic.Key(name))); err != nil {
+	if err := s.permit.Exchange(p, topic.Exchange); err != nil {
+		return fsm.RetainedMessage{}, err
+	}
+	if err := s.permit.Topic(p, topic.Exchange, topic.Key(name)); err != nil {
 		return fsm.RetainedMessage{}, err
 	}
 	m, found := s.machine.RetainedMessage(s.Vhost.Number, name)

@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// selectMQTTVhost returns the vhost of an MQTT login, or "" for another protocol, and sets its user. As
-// in RabbitMQ, the mappings precede a name like VHOST:USER only for a client with a certificate.
+// selectMQTTVhost returns the vhost of an MQTT login, or "" for another protocol, and completes login.
+// As in RabbitMQ, the mappings precede a name like VHOST:USER only for a client with a certificate.
 func selectMQTTVhost(machine *fsm.Machine, r *link.Request, login *auth.Login) string {
 	if !protocols.Named(login.Protocol).IsMQTT() {
 		return ""
@@ -32,7 +32,8 @@ func selectMQTTVhost(machine *fsm.Machine, r *link.Request, login *auth.Login) s
 		login.User = user
 	}
 	vhost := cmp.Or(named, mapped, r.DefaultVhost, "/")
-	return vhost[:min(len(vhost), fsm.MaxNameBytes+1)]
+	login.Vhost = vhost[:min(len(vhost), fsm.MaxNameBytes+1)]
+	return login.Vhost
 }
 
 // splitMQTTUser splits a name like VHOST:USER. Both parts may contain colons, or be missing.

@@ -148,14 +148,16 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 			*m.Holder = Holder{Since: m.Holder.Since}
 		}
 	}
-	return r.out, ctx.Err()
+	return r.out, cmp.Or(s.permit.Undecided(), ctx.Err())
 }
 
 // peekSource checks a request, and returns the queue to read once it has every confirmed message.
 func (s *Session) peekSource(ctx context.Context, p *Peek) (fsm.QueueInfo, error) {
-	err := s.permit.Queue(auth.Read, p.Queue)
+	var err error
 	if p.Delayed {
 		err = s.permit.Delayed(p.Queue)
+	} else {
+		err = s.permit.Queue(auth.Read, p.Queue)
 	}
 	if err = cmp.Or(err, browse.Check(&p.Filter)); err != nil {
 		return fsm.QueueInfo{}, err

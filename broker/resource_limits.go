@@ -5,6 +5,7 @@ import (
 	"log/slog"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/limit/flow"
 	"github.com/warrenmq/warren/broker/internal/limit/quota"
 	"github.com/warrenmq/warren/fsm"
@@ -41,6 +42,9 @@ func (s *Session) Limits(ctx context.Context, filter string) (rows []LimitRow, e
 		return nil, err
 	}
 	viewer := s.permit.Access()
+	if err := permit.AskAllVhosts(ctx, viewer.Principal); err != nil {
+		return nil, err
+	}
 	all := viewer.Is(auth.Administrator)
 	for _, v := range s.machine.Vhosts() {
 		if contains(v.Name, filter) && (all || viewer.HasVhost(v)) {

@@ -82,6 +82,9 @@ func (l *leadership) checkAdopted(consumers []*consumer) {
 
 func (c *consumer) mayRead() bool {
 	s := c.channel.session
+	if s.permit.UsesService() { // the answer at its start stands
+		return true
+	}
 	if s.mqttID != "" {
 		return s.permit.MayReadTopics(link.ParentTag(c.tag))
 	}

@@ -49,11 +49,26 @@ func (b *Broker) open(id *auth.Identity, client Client, vhost string, r Receiver
 	if l == nil {
 		return nil, b.Refusal()
 	}
+	if err := l.askAboutVhost(id, vhost); err != nil {
+		return nil, err
+	}
 	s := l.newSession(client, r, kind)
 	if err := l.admit(s, id, vhost, kind); err != nil {
 		return nil, err
 	}
 	return s, nil
+}
+
+// askAboutVhost lets admit, which must not wait, decide for a user of the web service.
+func (l *leadership) askAboutVhost(id *auth.Identity, vhost string) error {
+	if auth.ServiceUser(id) == nil {
+		return nil
+	}
+	user, err := l.control.principal(id)
+	if _, exists := l.machine.Vhost(vhost); err != nil || !exists {
+		return err
+	}
+	return permit.AskVhosts(l.context, user, vhost)
 }
 
 // unopenedSession returns a Session that can only report events.
@@ -136,7 +151,10 @@ func (l *leadership) readmit(s *Session, id *auth.Identity) error {
 func (s *Session) bindVhost() {
 	l, c := s.leadership, &s.Client
 	s.permit = permit.New(&l.permits, permit.Client{Actor: auth.Actor{User: c.User, Peer: c.Peer, Protocol: c.Protocol},
-		Vhost: s.Vhost, MQTTID: s.mqttID, Operator: s.operator, FindExchange: s.FindExchange})
+		Vhost: s.Vhost, MQTTID: s.mqttID, Operator: s.operator, FindExchange: s.FindExchange, Held: s.attachment != nil})
+	if !s.operator {
+		s.permit.End = s.end
+	}
 	s.traced = follow.NewClient(s.Vhost, cmp.Or(c.Name, s.mqttID), c.User, c.Peer, c.Protocol)
 	s.admission = flow.Admission{Controller: l.flow, Account: s.submissions.Account(), Rates: &l.rates,
 		User: c.User, Vhost: s.Vhost.Number, Unlimited: s.operator, Ended: s.ended, Waits: &s.waits}

@@ -53,6 +53,7 @@ var featureLevels = []featureLevel{
 	24: {imageVersion: 26, hashVersion: 27},
 	25: {imageVersion: 27, hashVersion: 28},
 	26: {imageVersion: 28, hashVersion: 29},
+	27: {imageVersion: 29, hashVersion: 30},
 }
 
 // The levels that other packages depend on. Package [feature] documents each.

@@ -147,6 +147,9 @@ func (c *call) serve() (err error) {
 			return err
 		}
 		c.user = c.inspection.Viewer()
+		if err := c.askAboutVhosts(route); err != nil {
+			return err
+		}
 	}
 	if err := route.needs.check(c); err != nil {
 		return err

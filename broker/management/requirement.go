@@ -2,10 +2,12 @@ package management
 
 import (
 	"cmp"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 )
 
 // requirement is what a route demands of the user. It is checked before the handler reads the body
@@ -54,7 +56,10 @@ var (
 		if c.bindsExchange() {
 			permitDestination = s.PermitExchange
 		}
-		return cmp.Or(permitDestination(auth.Write, c.args[2]), s.PermitExchange(auth.Read, c.args[1]))
+		if err := permitDestination(auth.Write, c.args[2]); err != nil {
+			return err
+		}
+		return s.PermitExchange(auth.Read, c.args[1])
 	})
 	publishToExchange = inVhost("write on the exchange", func(c *call, s *broker.Session) error {
 		c.unpublished = []string{exchangeName(c.args[1])}
@@ -79,17 +84,30 @@ func (r requirement) and(text string) requirement {
 }
 
 // inVhost requires permissions in the vhost that the path names first.
-func inVhost(text string, permit func(*call, *broker.Session) error) requirement {
+func inVhost(text string, check func(*call, *broker.Session) error) requirement {
 	return requirement{role: auth.Management, text: text, onPath: func(c *call) error {
 		_, visible := c.inspection.Vhost(c.args[0])
 		if err := c.permitContents(); err != nil || !visible {
 			return err // the handler reports a missing vhost
 		}
-		return c.withSession(c.args[0], func(s *broker.Session) error { return permit(c, s) })
+		return c.withSession(c.args[0], func(s *broker.Session) error { return check(c, s) })
 	}}
 }
 
 func (c *call) permitContents() error { return c.inspection.PermitContents(c.args[0]) }
+
+// askAboutVhosts lets the Inspection of a user of the web service show the vhost in the path, or else
+// all that the service allows.
+func (c *call) askAboutVhosts(r *route) error {
+	_, wildcards, _ := strings.Cut(r.pattern, "{")
+	switch {
+	case !c.user.Is(r.needs.role) || c.user.Is(auth.Administrator) || r.pattern == "whoami":
+		return nil
+	case strings.HasPrefix(wildcards, "vhost}"):
+		return permit.AskVhosts(c.ctx, c.user, c.args[0])
+	}
+	return permit.AskAllVhosts(c.ctx, c.user)
+}
 
 // The reasons are RabbitMQ's, which has none for the policymaker tag.
 var (

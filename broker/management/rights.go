@@ -3,6 +3,7 @@ package management
 import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // rights are what a user may do with one queue or exchange, which need not exist.
@@ -21,8 +22,12 @@ func rightsBy(permit func(*broker.Session, auth.Permission, string) error) handl
 		}
 		var granted rights
 		err = c.withSession(v.Name, func(s *broker.Session) error {
-			may := func(p auth.Permission) bool { return permit(s, p, c.args[1]) == nil }
-			granted = rights{may(auth.Configure), may(auth.Write), may(auth.Read)}
+			for p, may := range []*bool{auth.Configure: &granted.Configure, auth.Write: &granted.Write, auth.Read: &granted.Read} {
+				err := permit(s, auth.Permission(p), c.args[1])
+				if *may = err == nil; !*may && broker.AsError(err).Code != fsm.AccessRefused {
+					return err
+				}
+			}
 			return nil
 		})
 		// An administrator sees a vhost without a permission entry, but cannot open a session in it.

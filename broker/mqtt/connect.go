@@ -39,11 +39,13 @@ func (n *connection) connect(p *mqtt.Packet) error {
 		return err
 	}
 	login := n.credentials(p.Login)
+	login.ClientID = n.client
 	id, decided, refused := n.LoginMQTT(login, p.Login.User)
 	if refused != nil {
 		return refused
 	}
 	n.vhost = cmp.Or(decided.Vhost, n.vhost)
+	n.turnGroup = frontend.TurnGroup(n.vhost, id)
 	n.dotsSeparate = n.server.config.Dots == "separator" || n.server.config.Dots == "" && decided.RabbitMQDefaults
 	if p.Login.Will != nil && (n.dotsSeparate || n.server.config.NoRetained) {
 		n.adapt(p)
@@ -112,7 +114,7 @@ func (n *connection) negotiate(p *mqtt.Packet) (c *fsm.ConnectMQTT, err error) {
 	}
 	l := p.Login
 	n.bridge = l.Bridge
-	n.client = cmp.Or(l.ClientID, "warren-"+rand.Text()[:16])
+	n.client = cmp.Or(l.ClientID, n.client, "warren-"+rand.Text()[:16])
 	n.maxPacket, n.explains = int(min(get(mqtt.MaximumPacketSize, largestPacket), largestPacket)), get(mqtt.RequestProblemInfo, 1) == 1
 	prefetch := min(max(n.server.config.Prefetch, 0), receiveMaximum)
 	n.out.client, n.out.window = n.client, cmp.Or(prefetch, window311)
@@ -192,7 +194,9 @@ func (n *connection) disconnect(p *mqtt.Packet) error {
 	return errDisconnected
 }
 
-func (n *connection) takeTurn() (done func()) { return n.server.front.TakeTurn(n.Context(), n.vhost) }
+func (n *connection) takeTurn() (done func()) {
+	return n.server.front.TakeTurn(n.Context(), n.turnGroup)
+}
 
 // hasLineBreak finds text that may not be part of a queue's name, which the API and definitions refuse.
 func hasLineBreak(text string) bool { return strings.ContainsAny(text, "\r\n") }

@@ -32,6 +32,7 @@ type connection struct {
 	session            *frontend.Session
 	channel            *frontend.Channel
 	vhost, client      string
+	turnGroup          string
 	expiry             uint32 // seconds
 	hasWill, connected bool
 	dotsSeparate       bool

@@ -48,5 +48,8 @@ func openError(err error, vhost, user string) error {
 	if missing, forbidden := frontend.VhostRefusal(err, user); missing || forbidden {
 		return mqtt.Errorf(mqtt.BadCredentials, "vhost %.255q does not exist, or user %q has no access to it", vhost, user)
 	}
+	if broker.AsError(err).Code == frontend.Forced {
+		return mqtt.Errorf(mqtt.ServerUnavailable, "%v", err)
+	}
 	return err
 }

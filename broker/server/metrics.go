@@ -42,7 +42,8 @@ func (s *Server) metricSources(report func() nodeinfo.Report) metrics.Config {
 		maxLiveHeap, minDiskFree := s.alarmLimits()
 		return metrics.Node{ID: self.NodeID, Name: s.broker.NodeName(self.NodeID),
 			Version: s.config.Cluster.Version, ClusterName: s.broker.ClusterName(),
-			ClusterID: clusterID, Ready: ready, LDAPFailures: s.ldapFailures(), SpansExported: exported, SpansDropped: dropped,
+			ClusterID: clusterID, Ready: ready, LDAPFailures: s.ldapFailures(), HTTPAuthFailures: s.service.Failures(),
+			SpansExported: exported, SpansDropped: dropped,
 			Report: report(), Raft: s.node.Stats(), Presence: s.node.Presence(), AppliedIndex: applied,
 			MemoryAlarm: strings.Contains(short, "memory"), DiskAlarm: strings.Contains(short, "disk"),
 			LiveHeap: liveHeap(), MaxLiveHeap: maxLiveHeap, MinDiskFree: minDiskFree}

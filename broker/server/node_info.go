@@ -25,6 +25,7 @@ func (s *Server) managedNode() management.Node {
 		r.Validity = validity(s.ports.certificates, s.node.Certificate(), s.node.Self())
 		r.Time, r.SyncSeconds = time.Now(), s.node.Stats().SyncSeconds
 		r.Access = accessDigests(&s.config.Broker, s.config.OAuth, s.config.LDAP)
+		r.Access["--auth-http-*"] = s.config.HTTPAuth.digest()
 		r.Recent, r.Traffic = new(s.recentDelays()), s.broker.TrafficSummary()
 		r.Problems, r.Drained = s.localProblems(), s.ports.gate.drained.Load()
 		if !s.ports.gate.isOpen() {

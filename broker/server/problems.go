@@ -55,6 +55,7 @@ func (s *Server) localProblems() (list []nodeinfo.Problem) {
 	list = append(list, s.clockProblems()...)
 	list = append(list, s.tokenProblems()...)
 	list = append(list, s.ldapProblems()...)
+	list = append(list, s.httpAuthProblems()...)
 	list = append(list, s.shovels.problems()...)
 	list = append(list, s.catchUpSpace()...)
 	list = append(list, s.spans.Problems()...)

@@ -21,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/admin/timeline"
 	"github.com/warrenmq/warren/broker/internal/auth/ldap"
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
+	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 	"github.com/warrenmq/warren/broker/internal/frontend/holder"
 	"github.com/warrenmq/warren/broker/internal/frontend/stomp"
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
@@ -63,6 +64,7 @@ type Config struct {
 	NodeTLS   NodeTLS   // TLS and gossip encryption between nodes
 	OAuth     OAuth     // logins with OAuth 2 tokens
 	LDAP      LDAP      // logins against a directory
+	HTTPAuth  HTTPAuth  // logins and permissions that a web service decides
 
 	// WebSocketOrigins lists the origins, such as https://app.example.com, whose pages may connect
 	// over WebSocket. "*" allows all. A request without an Origin header is always allowed.
@@ -130,10 +132,11 @@ type Server struct {
 
 	ignoredKeys ignoredKeys
 
-	loader *definitions.Loader // nil without Config.Definitions
-	tokens *oauth.Verifier     // nil without Config.OAuth
-	ldap   *ldap.Client        // nil without Config.LDAP
-	spans  *otlp.Exporter      // nil without Config.OTLP
+	loader  *definitions.Loader // nil without Config.Definitions
+	tokens  *oauth.Verifier     // nil without Config.OAuth
+	ldap    *ldap.Client        // nil without Config.LDAP
+	service *webservice.Client  // nil without Config.HTTPAuth
+	spans   *otlp.Exporter      // nil without Config.OTLP
 
 	watch *vfs.Watch // detects hung file operations
 	disk  *disk
@@ -235,6 +238,9 @@ func (s *Server) open() (err error) {
 	if err = s.openLDAP(&c.Broker); err != nil {
 		return err
 	}
+	if err = s.openHTTPAuth(&c.Broker); err != nil {
+		return err
+	}
 	s.broker = broker.New(c.Broker)
 	s.machine = fsm.New(fsm.Options{Observer: s.broker, OnFatal: s.stateFailed, Files: c.Cluster.Files,
 		Dir: filepath.Join(c.Cluster.DataDir, "messages"), BodyMemory: c.Memory.Bodies, Memory: c.Memory.Stored, CollectRecords: c.CollectRecords, Room: s.disk.compactionBudget, Free: s.disk.free,
@@ -259,7 +265,7 @@ func (s *Server) open() (err error) {
 		node = c.WrapNode(node, s.broker)
 	}
 	s.broker.Attach(node, s.machine)
-	s.holder = holder.New(holder.Options{Node: s.node, Logger: c.Logger,
+	s.holder = holder.New(holder.Options{Node: s.node, Logger: c.Logger, Service: s.service,
 		MaxInFlight: c.Broker.MaxInFlight, ReplyMemory: c.Broker.ReplyMemory})
 	s.broker.SetHolder(s.holder)
 	s.native = native.NewServer(s.broker, c.Logger)
@@ -369,6 +375,9 @@ func (s *Server) shutdown(err error, stopHolder, stop context.CancelFunc, work *
 	s.shovels.wait()
 	if s.ldap != nil {
 		s.ldap.Close()
+	}
+	if s.service != nil {
+		s.service.Close()
 	}
 	return errors.Join(closed, s.machine.Close(), s.unlock())
 }

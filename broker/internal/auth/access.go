@@ -31,7 +31,8 @@ const DefaultExchange = "amq.default"
 // maxWritableCached bounds the exchanges that an Access remembers as writable.
 const maxWritableCached = 256
 
-// Access holds a principal's permissions in one vhost at one moment. Safe for concurrent use.
+// Access holds a principal's permissions in one vhost at one moment. It never waits, so it allows a
+// user of the web service nothing; package permit asks the service. Safe for concurrent use.
 type Access struct {
 	*Principal
 	// Connects reports whether the user has a permission entry for the vhost. Without one, no
@@ -61,6 +62,9 @@ func ClientAccess(p *Principal, v fsm.VhostInfo, clientID string) *Access {
 	case d == nil || v.Number == 0:
 	case p.token != nil:
 		a.Connects, a.Writes = p.token.HasVhost(v.Name), p.token.AllowsAny(Write.String(), v.Name)
+	case p.service != nil:
+		a.Connects = p.service.HasVhost(v.Name)
+		a.Writes = a.Connects
 	case p.unrestricted:
 		a.Connects, a.Writes, a.patterns = true, true, [3]matcher{matchAll, matchAll, matchAll}
 	default:
@@ -151,7 +155,7 @@ func (a *Access) LimitsTopics(exchange string) bool {
 		_, limited := a.topics[exchange]
 		return limited
 	}
-	return a.token != nil && exchange != ""
+	return (a.token != nil || a.service != nil) && exchange != ""
 }
 
 // AllowsTopic reports whether the user may publish (Write) or bind (Read) with a key on a topic
@@ -161,7 +165,7 @@ func (a *Access) AllowsTopic(p Permission, exchange, key string) bool {
 		return a.token.AllowsTopic(p.String(), a.vhost, exchange, key)
 	}
 	patterns, limited := a.topics[exchange]
-	return !limited || patterns[p].matches(key)
+	return a.service == nil && (!limited || patterns[p].matches(key))
 }
 
 // Sees reports whether lists may show the named queue or exchange. A user without a management tag

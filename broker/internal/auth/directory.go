@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth/password"
+	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -17,6 +18,7 @@ type State interface {
 	FeatureLevel() uint16
 	User(name string) (fsm.UserInfo, bool)
 	Users() []fsm.UserInfo
+	Vhosts() []fsm.VhostInfo
 	Adoption(name string) (fsm.Adoption, bool)
 	AccessDefaults() fsm.AccessDefaults
 	Permission(vhost uint64, user string) (fsm.PermissionInfo, bool)
@@ -44,6 +46,7 @@ type Settings struct {
 type Directory struct {
 	settings  Settings
 	state     State
+	service   *webservice.Client // nil without HTTP authentication; set by NewAuthenticator
 	patterns  patternCache
 	spellings spellings
 	// hasher checks only adoption records, so that it never waits behind logins.
@@ -205,6 +208,8 @@ func (d *Directory) Resolve(id *Identity) (*Principal, error) {
 		p := d.principal(id.Name, id.token.Tags)
 		p.token = id.token
 		return p, nil
+	case serviceUser:
+		return d.resolveServiceUser(id)
 	case defaultUser:
 		if d.IsDefaultUser(id.Name) {
 			return unrestricted()

@@ -6,8 +6,8 @@
 // [Access] (its permissions there). Both are immutable snapshots that the broker replaces whenever
 // users or permissions change.
 //
-// Users come from four places: the replicated state, OAuth 2 tokens, LDAP, and the node's settings,
-// which define the default user.
+// Users come from five places: the replicated state, OAuth 2 tokens, LDAP, a web service, and the
+// node's settings, which define the default user.
 //
 // The package starts no goroutines, and none of its own locks is held while another of them is taken.
 //

@@ -29,6 +29,11 @@ func (f *forwardedWaits) begin(ctx context.Context) (_ context.Context, end func
 	if netio.RelayFrom(ctx) == "" {
 		return ctx, func() {}
 	}
+	return f.enter(ctx)
+}
+
+// enter is begin for a request that is known to be forwarded.
+func (f *forwardedWaits) enter(ctx context.Context) (_ context.Context, end func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.waiting == maxForwardedWaits {

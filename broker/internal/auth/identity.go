@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
+	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 )
 
-// Identity is the result of a login. It is immutable.
+// Identity is the result of a login. It is immutable, except that the login of a web service
+// collects the answers about vhosts.
 type Identity struct {
 	Name string // "" for an anonymous client
 
@@ -19,6 +21,8 @@ type Identity struct {
 	hash   string       // the stored password hash that the login was checked against, if any
 	alias  string       // the name with which an LDAP user logged in, if that differs from Name
 	token  *oauth.Token // of a login with a token; its permissions apply only to a tokenUser
+
+	service *webservice.User // of a serviceUser
 }
 
 // identityKind is part of the encoding, so its numbers must not change.
@@ -30,6 +34,7 @@ const (
 	storedUser
 	tokenUser
 	embeddingProgram
+	serviceUser
 )
 
 // grantedByLDAP is the number of a tokenUser whose token holds the rights of its LDAP groups. Older
@@ -90,18 +95,21 @@ func (id *Identity) IsEmbedded() bool { return id.kind == embeddingProgram }
 // IsAnonymous reports whether the client gave no credentials.
 func (id *Identity) IsAnonymous() bool { return id.kind == anonymousClient }
 
-// IsToken reports whether an OAuth 2 token or LDAP alone defines the user, which is not stored.
-func (id *Identity) IsToken() bool { return id.kind == tokenUser }
+// IsToken reports whether an OAuth 2 token, LDAP or the web service alone defines the user, which is
+// not stored.
+func (id *Identity) IsToken() bool { return id.kind == tokenUser || id.kind == serviceUser }
 
 // HasToken reports whether the client logged in with a token, which may be for a stored user.
 func HasToken(id *Identity) bool { return id.token != nil && !id.hasLDAPRights() }
 
 // WithScopes adds the permissions of a token user to the refusal of a vhost, for the log.
 func WithScopes(refusal error, id *Identity) error {
-	if !id.IsToken() {
+	switch {
+	case !id.IsToken():
 		return refusal
-	}
-	if id.hasLDAPRights() {
+	case id.kind == serviceUser:
+		return fmt.Errorf("%w: %w", refusal, webservice.ErrDenied)
+	case id.hasLDAPRights():
 		return fmt.Errorf("%w: none of the user's --ldap-grants names it: %v", refusal, oauth.Permissions(id.token))
 	}
 	return fmt.Errorf("%w: no scope of the token names it: %v", refusal, oauth.Permissions(id.token))

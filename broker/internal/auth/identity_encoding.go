@@ -7,10 +7,12 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/broker/internal/auth/strlist"
+	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 )
 
 // An encoded identity starts with its version, kind, local flag and user number. A list of its name,
-// password hash and token follows, and ends with its alias if it has one.
+// password hash and token follows, and ends with its alias if it has one. In place of a token, a
+// serviceUser has a list of its tags, IP address, client ID and vhosts.
 const (
 	identityVersion    = 1
 	identityHeaderSize = 3 + 8
@@ -32,6 +34,9 @@ func (id *Identity) MarshalBinary() (data []byte, err error) {
 		if token, err = id.token.MarshalBinary(); err != nil {
 			return nil, err
 		}
+	}
+	if u := id.service; u != nil {
+		token = []byte(strlist.Join(append([]string{u.Tags, u.IP, u.ClientID}, u.Vhosts()...)...))
 	}
 	var local byte
 	if id.local {
@@ -59,7 +64,7 @@ func (id *Identity) UnmarshalBinary(data []byte) error {
 		return errEmbeddedIdentity
 	}
 	fields, err := strlist.Split(string(data[identityHeaderSize:]))
-	if err != nil || len(fields) < 3 || len(fields) > 4 || kind > tokenUser || data[2] > 1 ||
+	if err != nil || len(fields) < 3 || len(fields) > 4 || kind > serviceUser || data[2] > 1 ||
 		kind == tokenUser && fields[2] == "" || kind == anonymousClient && fields[2] != "" {
 		return errMalformedIdentity
 	}
@@ -67,7 +72,16 @@ func (id *Identity) UnmarshalBinary(data []byte) error {
 	if len(fields) == 4 {
 		decoded.alias = fields[3]
 	}
-	if fields[2] != "" {
+	if kind == serviceUser {
+		login, err := strlist.Split(fields[2])
+		if err != nil || len(login) < 3 {
+			return errMalformedIdentity
+		}
+		decoded.service = &webservice.User{Name: decoded.Name, Tags: login[0], IP: login[1], ClientID: login[2]}
+		for _, vhost := range login[3:] {
+			decoded.service.AddVhost(vhost)
+		}
+	} else if fields[2] != "" {
 		decoded.token = new(oauth.Token)
 		if err := decoded.token.UnmarshalBinary([]byte(fields[2])); err != nil {
 			return fmt.Errorf("%w: %w", errMalformedIdentity, err)

@@ -10,7 +10,7 @@ func (a *Access) KeyPattern(exchange string) string { return a.topics[exchange][
 
 // KeyFilter returns the filter for an exchange. pattern is the result of Access.KeyPattern.
 func (id *Identity) KeyFilter(vhost, exchange, pattern string) KeyFilter {
-	if token := id.token; id.IsToken() {
+	if token := id.token; id.kind == tokenUser {
 		return func(key string) bool { return token.AllowsTopic(Write.String(), vhost, exchange, key) }
 	}
 	return keyPatterns.get(pattern).matches

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth/ldap"
 	"github.com/warrenmq/warren/broker/internal/auth/throttle"
+	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -23,11 +24,12 @@ const levelAliases = 17
 // nativePatience gets the answer to a native client before it abandons its handshake after 2 s.
 const nativePatience = 1500 * time.Millisecond
 
-// Providers adds LDAP to a TokenVerifier, which may be nil. NewAuthenticator takes it apart, so that the
-// public broker.Config needs no further field of an internal type.
+// Providers adds LDAP or a web service to a TokenVerifier, which may be nil. NewAuthenticator takes it
+// apart, so that the public broker.Config needs no further field of an internal type.
 type Providers struct {
 	TokenVerifier
-	LDAP *ldap.Client
+	LDAP    *ldap.Client
+	Service *webservice.Client
 }
 
 func delegatesToLDAP(user fsm.UserInfo) bool {
@@ -43,11 +45,20 @@ func (a *Authenticator) usesLDAP(l Login) bool {
 }
 
 // userCheck returns a function that checks a login against the current state. However often it is
-// called, it asks LDAP at most once, because each wrong password counts towards a lockout there.
+// called, it asks LDAP or the web service at most once, because each wrong password counts towards a
+// lockout there.
 func (a *Authenticator) userCheck(ctx context.Context, l Login, attempt throttle.Attempt) func() (*Identity, *LoginError) {
 	var user *ldap.User
 	var failure *LoginError
-	return func() (*Identity, *LoginError) {
+	return func() (id *Identity, refusal *LoginError) {
+		if a.usesService(l) {
+			if failure == nil {
+				id, failure = a.askService(ctx, l, attempt)
+			}
+			if id != nil || failure != nil {
+				return id, failure
+			}
+		}
 		if !a.usesLDAP(l) {
 			return a.checkUser(ctx, l, attempt)
 		}
@@ -57,7 +68,7 @@ func (a *Authenticator) userCheck(ctx context.Context, l Login, attempt throttle
 		if failure != nil {
 			return nil, failure
 		}
-		id, refusal := a.directory.ldapIdentity(l.User, user, isLoopback(l.Peer))
+		id, refusal = a.directory.ldapIdentity(l.User, user, isLoopback(l.Peer))
 		if id != nil && id.Name != l.User && a.directory.state.FeatureLevel() >= levelAliases {
 			id.alias = strings.Clone(l.User) // which may share its memory with the password
 		}
@@ -65,15 +76,19 @@ func (a *Authenticator) userCheck(ctx context.Context, l Login, attempt throttle
 	}
 }
 
-func (a *Authenticator) askLDAP(ctx context.Context, l Login, attempt throttle.Attempt) (*ldap.User, *LoginError) {
-	var patience time.Duration
+// patienceOf returns how long a login waits for an answer that its client would ask for again, or 0.
+func patienceOf(l Login) time.Duration {
 	if protocols.Named(l.Protocol).RetriesSlowLogins() {
-		patience = nativePatience
+		return nativePatience
 	}
-	ctx, end := a.ldapWaits.begin(ctx)
+	return 0
+}
+
+func (a *Authenticator) askLDAP(ctx context.Context, l Login, attempt throttle.Attempt) (*ldap.User, *LoginError) {
+	ctx, end := a.providerWaits.begin(ctx)
 	defer end()
 	var throttled *LoginError
-	user, err := a.ldap.Login(ctx, ldap.Attempt{Name: l.User, Password: l.Secret, Patience: patience,
+	user, err := a.ldap.Login(ctx, ldap.Attempt{Name: l.User, Password: l.Secret, Patience: patienceOf(l),
 		Mismatch: func() { a.throttle.Failed(attempt) },
 		Admit: func() bool {
 			throttled = a.admit(attempt)

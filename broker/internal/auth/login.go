@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/broker/internal/auth/password"
 	"github.com/warrenmq/warren/broker/internal/auth/throttle"
+	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 )
 
 // Method is the kind of credentials that a client presents.
@@ -40,6 +41,8 @@ type Login struct {
 	Protocol string // for the audit log
 	// UsersOutdated means that the node has not replayed its log, and so cannot tell which users exist.
 	UsersOutdated bool
+	// The web service is told the Vhost of an MQTT or STOMP client, and the ClientID of an MQTT client.
+	Vhost, ClientID string `msgpack:",omitempty"`
 
 	// These fields only describe the login in events. They may be zero.
 	Local, Mechanism string
@@ -105,13 +108,14 @@ var ErrOutdated = errors.New("this node has not applied its log since it started
 type Authenticator struct {
 	directory *Directory
 	tokens    TokenVerifier
-	ldap      *ldap.Client // nil if LDAP is not configured
+	ldap      *ldap.Client       // nil if LDAP is not configured
+	service   *webservice.Client // likewise for HTTP authentication
 	catchUp   func(context.Context) error
 	audit     *Audit
 	hasher    *password.Hasher
 	throttle  *throttle.Throttle
 
-	ldapWaits, issuerWaits, throttleWaits forwardedWaits
+	providerWaits, issuerWaits, throttleWaits forwardedWaits
 }
 
 // NewAuthenticator returns an Authenticator. tokens is nil if OAuth 2 is not configured. catchUp
@@ -122,8 +126,9 @@ func NewAuthenticator(d *Directory, tokens TokenVerifier, catchUp func(context.C
 	if !ok {
 		providers.TokenVerifier = tokens
 	}
-	return &Authenticator{directory: d, tokens: providers.TokenVerifier, ldap: providers.LDAP, catchUp: catchUp, audit: audit,
-		hasher: password.NewHasher(), throttle: throttle.New()}
+	d.service = providers.Service
+	return &Authenticator{directory: d, tokens: providers.TokenVerifier, ldap: providers.LDAP, service: providers.Service,
+		catchUp: catchUp, audit: audit, hasher: password.NewHasher(), throttle: throttle.New()}
 }
 
 // HashPassword computes the slow hash of a new password.
@@ -132,7 +137,7 @@ func (a *Authenticator) HashPassword(ctx context.Context, secret string) (passwo
 }
 
 // Authenticate checks a login and logs a failure. It may block for a slow hash, the token issuer,
-// LDAP or the leader.
+// LDAP, the web service or the leader.
 func (a *Authenticator) Authenticate(ctx context.Context, l Login) (*Identity, *LoginError) {
 	if l.Method == ByPassword && a.tokens != nil && oauth.LooksLikeToken(l.Secret) {
 		l.Method = ByToken
@@ -297,6 +302,8 @@ func (a *Authenticator) checkUser(ctx context.Context, l Login, attempt throttle
 		if err := a.checkPassword(ctx, hash, attempt); err != nil {
 			if a.ldap != nil && err.Outcome == Refused {
 				err.reason = d.whyNotLDAP(l.User)
+			} else if a.service != nil && err.Outcome == Refused {
+				err.reason += "; the authentication service is not asked about the name of a stored user"
 			}
 			return nil, err
 		}

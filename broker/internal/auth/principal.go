@@ -2,6 +2,7 @@ package auth
 
 import (
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
+	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -13,6 +14,7 @@ type Principal struct {
 	roles        Role
 	unrestricted bool // has every permission in every vhost
 	token        *oauth.Token
+	service      *webservice.User
 	directory    *Directory // nil if the principal has no rights at all
 }
 
@@ -20,9 +22,17 @@ type Principal struct {
 func (p *Principal) Is(role Role) bool { return p.roles&role != 0 }
 
 // IsStored reports whether the user's permissions come from the replicated state.
-func (p *Principal) IsStored() bool { return p.directory != nil && !p.unrestricted && p.token == nil }
+func (p *Principal) IsStored() bool {
+	return p.directory != nil && !p.unrestricted && p.token == nil && p.service == nil
+}
+
+// IsStoredOrDefault reports whether p is a stored user or the default user, and not a namesake.
+func IsStoredOrDefault(p *Principal) bool {
+	return p.IsStored() || p.unrestricted && p.directory.IsDefaultUser(p.Name)
+}
 
 // HasVhost reports whether the user has a permission entry for a vhost, and so may connect to it.
+// For a user of the web service, it is false until the service has been asked about the vhost.
 func (p *Principal) HasVhost(v fsm.VhostInfo) bool {
 	switch {
 	case p.directory == nil || v.Number == 0:
@@ -31,6 +41,8 @@ func (p *Principal) HasVhost(v fsm.VhostInfo) bool {
 		return true
 	case p.token != nil:
 		return p.token.HasVhost(v.Name)
+	case p.service != nil:
+		return p.service.HasVhost(v.Name)
 	}
 	_, ok := p.directory.state.Permission(v.Number, p.Name)
 	return ok

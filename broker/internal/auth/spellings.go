@@ -9,7 +9,7 @@ import (
 )
 
 // spellings finds stored users by the folded form of their names. It is built at its first use, so it
-// costs nothing without LDAP.
+// costs nothing without LDAP or a web service.
 type spellings struct {
 	mu    sync.Mutex
 	names map[string][]string // those that differ from their folded form, by that form; guarded by mu
@@ -63,13 +63,16 @@ func NoteApplied(d *Directory, a *fsm.Applied) {
 	}
 }
 
-// ShadowedBy returns a test for the LDAP users that stored users of these names would replace.
+// ShadowedBy returns a test for the users of LDAP or the web service that stored users of these names
+// would replace.
 func ShadowedBy(names []string) func(*Identity) bool {
 	folded := make(map[string]bool, len(names))
 	for _, name := range names {
 		folded[ldap.Fold(name)] = true
 	}
-	return func(id *Identity) bool { return id != nil && id.hasLDAPRights() && folded[ldap.Fold(id.Name)] }
+	return func(id *Identity) bool {
+		return id != nil && (id.hasLDAPRights() || id.kind == serviceUser) && folded[ldap.Fold(id.Name)]
+	}
 }
 
 // namesakes returns the stored and default users that have a name in any spelling.

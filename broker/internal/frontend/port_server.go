@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 	"github.com/warrenmq/warren/broker/internal/socket/preface"
 	"github.com/warrenmq/warren/broker/internal/socket/websocket"
@@ -92,17 +93,26 @@ func (s *PortServer) Close(ctx context.Context) {
 // Interrupt is that of Server.
 func (s *PortServer) Interrupt() { s.server.Interrupt() }
 
-// TakeTurn waits for a turn or the end of ctx. Turns limit how many clients of a vhost connect,
+// TurnGroup returns the name under which a client of a vhost takes turns. Users of the web service may
+// wait for it during their turns, so they have their own.
+func TurnGroup(vhost string, id *auth.Identity) string {
+	if auth.ServiceUser(id) != nil {
+		return vhost + "\x00service"
+	}
+	return vhost
+}
+
+// TakeTurn waits for a turn or the end of ctx. Turns limit how many clients of a group connect,
 // subscribe or close at once. Thousands do after a network failure, and would otherwise queue ahead
 // of all other work for the CPU, the link and the log.
-func (s *PortServer) TakeTurn(ctx context.Context, vhost string) (done func()) {
-	if s.turns.Take(ctx, vhost) != nil {
+func (s *PortServer) TakeTurn(ctx context.Context, group string) (done func()) {
+	if s.turns.Take(ctx, group) != nil {
 		return func() {}
 	}
-	timer := time.AfterFunc(longestTurn, func() { s.turns.Release(vhost) })
+	timer := time.AfterFunc(longestTurn, func() { s.turns.Release(group) })
 	return func() {
 		if timer.Stop() {
-			s.turns.Release(vhost)
+			s.turns.Release(group)
 		}
 	}
 }

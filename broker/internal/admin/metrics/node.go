@@ -24,6 +24,7 @@ type Node struct {
 	LiveHeap, MaxLiveHeap  uint64 // what the memory alarm compares, in bytes; MaxLiveHeap is 0 for no limit
 	MinDiskFree            uint64
 	LDAPFailures           uint64
+	HTTPAuthFailures       uint64
 	SpansExported          uint64
 	SpansDropped           uint64
 }
@@ -86,6 +87,8 @@ var nodeFigures = []figure[Node]{
 		func(n *Node) float64 { return float64(n.LiveHeap) }},
 	{"warren_ldap_failures_total", "", "Times that an LDAP server could not check a login. Wrong passwords do not count.",
 		func(n *Node) float64 { return float64(n.LDAPFailures) }},
+	{"warren_auth_http_failures_total", "", "Questions that the authentication service did not decide. Denials do not count.",
+		func(n *Node) float64 { return float64(n.HTTPAuthFailures) }},
 	{"warren_spans_exported_total", "", "Spans that the OpenTelemetry collector accepted from this node.",
 		func(n *Node) float64 { return float64(n.SpansExported) }},
 	{"warren_spans_dropped_total", "", "Spans that the OpenTelemetry collector refused, or that did not fit in this node's buffer.",

@@ -5,6 +5,7 @@ package permit
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 
 // Env holds what the Checkers of one leadership share.
 type Env struct {
+	Context          context.Context // interrupts the waits for the web service
 	Machine          *fsm.Machine
 	Users            *auth.Directory
 	Audit            *auth.Audit
@@ -32,6 +34,8 @@ type Client struct {
 	MQTTID       string                                     // "" unless the client speaks MQTT
 	Operator     bool                                       // the client only manages the vhost
 	FindExchange func(name string) (fsm.ExchangeInfo, bool) // nil reads Env.Machine
+	Held         bool                                       // the client's node checks its publishes with HeldPublisher
+	End          func(reason string)                        // ends the session after Undecided; may be nil
 }
 
 // Checker holds a client's login and its current permissions. Safe for concurrent use.
@@ -40,6 +44,8 @@ type Checker struct {
 	env      *Env
 	identity atomic.Pointer[auth.Identity]
 	access   atomic.Pointer[auth.Access] // written with mu held, after Grant
+
+	undecided atomic.Bool
 
 	mu        sync.Mutex
 	answering int    // pending responses; guarded by mu

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 	"github.com/warrenmq/warren/broker/internal/format/failure"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -22,40 +23,59 @@ func Require(user *auth.Principal, role auth.Role) error {
 // Require checks that the user has a role.
 func (c *Checker) Require(role auth.Role) error { return Require(c.Access().Principal, role) }
 
-func (c *Checker) refuseResource(p auth.Permission, kind, name string) error {
+func refuseResource(user, vhost string, p auth.Permission, kind, name string) error {
 	return failure.Errorf(fsm.AccessRefused,
 		"ACCESS_REFUSED - access to %s '%s' in vhost '%s' refused for user '%s': no %s permission",
-		kind, name, c.Vhost.Name, c.User, p)
+		kind, name, vhost, user, p)
+}
+
+func refuseTopic(user, vhost string, p auth.Permission, exchange, key string) error {
+	return failure.Errorf(fsm.AccessRefused,
+		"ACCESS_REFUSED - access to topic '%s' in exchange '%s' in vhost '%s' refused for user '%s': no %s permission",
+		key, exchange, vhost, user, p)
+}
+
+func (c *Checker) resource(p auth.Permission, kind, name string) error {
+	a := c.Access()
+	if a.Allows(p, name) {
+		return nil
+	}
+	if c.UsesService() {
+		if allowed, err := c.ask(a, func(service *webservice.Client, u *webservice.User) error {
+			return service.Resource(c.env.Context, u, c.Vhost.Name, kind, name, p.String())
+		}); allowed || err != nil {
+			return err
+		}
+	}
+	return refuseResource(c.User, c.Vhost.Name, p, kind, name)
 }
 
 // Queue checks a permission on a queue.
-func (c *Checker) Queue(p auth.Permission, name string) error {
-	if c.Access().Allows(p, name) {
-		return nil
-	}
-	return c.refuseResource(p, "queue", name)
-}
+func (c *Checker) Queue(p auth.Permission, name string) error { return c.resource(p, "queue", name) }
 
 // Exchange checks a permission on an exchange.
 func (c *Checker) Exchange(p auth.Permission, name string) error {
-	if name = auth.ExchangeName(name); c.Access().Allows(p, name) {
-		return nil
-	}
-	return c.refuseResource(p, "exchange", name)
+	return c.resource(p, "exchange", auth.ExchangeName(name))
 }
 
 // Topic checks a routing or binding key. Only exchanges that route by topic restrict keys. So
 // does an exchange that does not exist yet, since it may before the request is applied.
 func (c *Checker) Topic(p auth.Permission, exchange, key string) error {
-	if a := c.Access(); !a.LimitsTopics(exchange) || a.AllowsTopic(p, exchange, key) {
+	a := c.Access()
+	if !a.LimitsTopics(exchange) || a.AllowsTopic(p, exchange, key) {
 		return nil
 	}
 	if e, found := c.FindExchange(exchange); found && !RoutesByTopic(&e) {
 		return nil
 	}
-	return failure.Errorf(fsm.AccessRefused,
-		"ACCESS_REFUSED - access to topic '%s' in exchange '%s' in vhost '%s' refused for user '%s': no %s permission",
-		key, exchange, c.Vhost.Name, c.User, p)
+	if c.UsesService() {
+		if allowed, err := c.ask(a, func(service *webservice.Client, u *webservice.User) error {
+			return service.Topic(c.env.Context, u, c.Vhost.Name, exchange, p.String(), key)
+		}); allowed || err != nil {
+			return err
+		}
+	}
+	return refuseTopic(c.User, c.Vhost.Name, p, exchange, key)
 }
 
 // RoutesByTopic reports whether topic permissions apply to an exchange.
@@ -83,23 +103,32 @@ func TextArguments(arguments []byte, name string) (values []string) {
 func (c *Checker) Routing(exchange, key string, properties []byte) error {
 	a := c.Access()
 	if !a.AllowsPublish(exchange) {
-		return c.refuseResource(auth.Write, "exchange", auth.ExchangeName(exchange))
+		if err := c.Exchange(auth.Write, exchange); err != nil {
+			return err
+		}
 	}
 	if !a.LimitsTopics(exchange) {
 		return nil
 	}
+	return eachKey(key, properties, func(key string) error { return c.Topic(auth.Write, exchange, key) })
+}
+
+// eachKey checks the keys in a message's CC and BCC headers and its routing key, until one is refused.
+func eachKey(key string, properties []byte, check func(key string) error) error {
 	for _, further := range fsm.RoutingKeysInHeaders(properties) {
-		if err := c.Topic(auth.Write, exchange, further); err != nil {
+		if err := check(further); err != nil {
 			return err
 		}
 	}
-	return c.Topic(auth.Write, exchange, key)
+	return check(key)
 }
 
 // Publish checks the route and the user_id property of a message.
 func (c *Checker) Publish(exchange, key string, properties []byte) error {
-	if err := c.Routing(exchange, key, properties); err != nil {
-		return err
+	if !c.Held || !c.UsesService() {
+		if err := c.Routing(exchange, key, properties); err != nil {
+			return err
+		}
 	}
 	// Consumers trust user_id because the broker has verified it.
 	claimed, ok := amqp091.PropertyBytes(properties).Value(amqp091.PropertyUserID)
@@ -125,7 +154,7 @@ func (c *Checker) QueueDeclaration(name string, arguments []byte) error {
 		return err
 	}
 	for _, exchange := range TextArguments(arguments, "x-dead-letter-exchange") {
-		if err := cmp.Or(c.Queue(auth.Read, name), c.Exchange(auth.Write, exchange)); err != nil {
+		if err := c.forwarding("queue", name, exchange); err != nil {
 			return err
 		}
 		for _, key := range TextArguments(arguments, "x-dead-letter-routing-key") {
@@ -137,13 +166,21 @@ func (c *Checker) QueueDeclaration(name string, arguments []byte) error {
 	return nil
 }
 
+// forwarding checks that the user may pass the messages of a queue or an exchange to an exchange.
+func (c *Checker) forwarding(kind, from, to string) error {
+	if err := c.resource(auth.Read, kind, from); err != nil {
+		return err
+	}
+	return c.Exchange(auth.Write, to)
+}
+
 // ExchangeDeclaration also checks the alternate exchange, to which the exchange will publish.
 func (c *Checker) ExchangeDeclaration(name string, arguments []byte) error {
 	if err := c.Exchange(auth.Configure, name); err != nil {
 		return err
 	}
 	for _, alternate := range TextArguments(arguments, "alternate-exchange") {
-		if err := cmp.Or(c.Exchange(auth.Read, name), c.Exchange(auth.Write, alternate)); err != nil {
+		if err := c.forwarding("exchange", auth.ExchangeName(name), alternate); err != nil {
 			return err
 		}
 	}
@@ -156,19 +193,25 @@ func (c *Checker) Binding(kind fsm.DestinationKind, destination, source, key str
 	if kind == fsm.ToExchange {
 		permitDestination = c.Exchange
 	}
-	return cmp.Or(permitDestination(auth.Write, destination), c.BindingSource(source, key))
+	if err := permitDestination(auth.Write, destination); err != nil {
+		return err
+	}
+	return c.BindingSource(source, key)
 }
 
 // BindingSource checks that the user may receive what an exchange routes by a binding key.
 func (c *Checker) BindingSource(source, key string) error {
-	return cmp.Or(c.Exchange(auth.Read, source), c.Topic(auth.Read, source, key), c.permitEvents(source))
+	if err := c.Exchange(auth.Read, source); err != nil {
+		return err
+	}
+	return cmp.Or(c.Topic(auth.Read, source, key), c.permitEvents(source))
 }
 
 // Delayed checks that the user may read and delete the messages that an exchange delays. Those of the
 // default exchange are for any queue. The caller also checks each message with MayReadKeys.
 func (c *Checker) Delayed(exchange string) error {
-	if exchange == "" {
-		return cmp.Or(c.Require(auth.Administrator), c.Exchange(auth.Read, exchange))
+	if err := c.Require(auth.Administrator); err != nil && exchange == "" {
+		return err
 	}
 	return cmp.Or(c.Exchange(auth.Read, exchange), c.permitEvents(exchange))
 }
@@ -229,8 +272,12 @@ func (c *Checker) MQTTSession(info *fsm.MQTTSessionInfo, resumes bool) (err erro
 // MQTTFilter checks a subscription.
 func (c *Checker) MQTTFilter(filter string) error {
 	queue := topic.Queue(c.MQTTID, filter)
-	return cmp.Or(c.Queue(auth.Configure, queue), c.Queue(auth.Read, queue),
-		c.Binding(fsm.ToQueue, queue, topic.Exchange, topic.BindingKey(filter)))
+	for _, p := range []auth.Permission{auth.Configure, auth.Read} {
+		if err := c.Queue(p, queue); err != nil {
+			return err
+		}
+	}
+	return c.Binding(fsm.ToQueue, queue, topic.Exchange, topic.BindingKey(filter))
 }
 
 // MayReadTopics reports whether the user may still read the queue and the filters of an MQTT

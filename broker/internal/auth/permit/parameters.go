@@ -72,6 +72,9 @@ func (c *Checker) permitEnd(component string, e *spec.End, permit func(in *Check
 					"restricted to loopback addresses; put another user into the URI", user))
 			}
 			continue
+		case c.UsesService():
+			return c.refuseParameter(component, "it outlasts the login of a user of the authentication service, so each "+
+				"URI needs a user and a password")
 		case u.User != "" && u.User == c.User && !c.isUser(u.User):
 			return c.refuseParameter(component, "a URI that names a user who is not stored needs that user's password; or omit the name")
 		case u.User != "" && !c.isUser(u.User):

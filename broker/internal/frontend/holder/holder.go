@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/internode/link/stream"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
@@ -29,8 +30,9 @@ type Node interface {
 
 // Options holds the dependencies and limits of a Holder.
 type Options struct {
-	Node   Node
-	Logger *slog.Logger
+	Node    Node
+	Logger  *slog.Logger
+	Service *webservice.Client // nil without HTTP authentication
 	// MaxInFlight bounds the bytes of all unanswered publishes, and ReplyMemory those of the direct
 	// replies that wait for slow requesters. Zero selects the defaults of broker.Config.
 	MaxInFlight, ReplyMemory int
@@ -40,6 +42,7 @@ type Options struct {
 type Holder struct {
 	node        Node
 	log         *slog.Logger
+	service     *webservice.Client
 	began       time.Time
 	acceptor    stream.Acceptor
 	maxInFlight int64
@@ -77,7 +80,7 @@ func New(o Options) *Holder {
 	if o.ReplyMemory <= 0 {
 		o.ReplyMemory = o.MaxInFlight
 	}
-	h := &Holder{node: o.Node, log: o.Logger, began: time.Now(), maxInFlight: int64(o.MaxInFlight),
+	h := &Holder{node: o.Node, log: o.Logger, service: o.Service, began: time.Now(), maxInFlight: int64(o.MaxInFlight),
 		replies: connio.NewBudget(o.ReplyMemory), wake: make(chan struct{}, 1),
 		sessions: map[uint64]*Session{}}
 	h.alarm.changed = make(chan struct{})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/limit/smallmap"
 	"github.com/warrenmq/warren/broker/internal/limit/waits"
@@ -131,6 +132,10 @@ func AuthenticateMQTT(ctx context.Context, h *Holder, l auth.Login, name, defaul
 // Open starts a session, as broker.Broker.OpenAs does. ctx is the context of the connection.
 func (h *Holder) Open(ctx context.Context, id *auth.Identity, client broker.Client, vhost string,
 	r broker.Receiver) (*Session, error) {
+	// The identity takes the answer to this leader and to later ones.
+	if u := auth.ServiceUser(id); u != nil && h.service.AskVhosts(ctx, u, vhost) != nil {
+		return nil, permit.ErrHeldUndecided
+	}
 	identity, err := id.MarshalBinary()
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -16,7 +17,7 @@ const maxTargets = 256
 
 // targetCache holds the exchanges that exist and that the session may publish to. The leader checks
 // each publish again; the cache only lets the front end refuse a message in order with the client's
-// other requests.
+// other requests. It holds no permission of the web service, because those expire.
 type targetCache struct {
 	mu      sync.Mutex
 	uplink  *uplink // the link and version for which targets holds
@@ -27,7 +28,7 @@ type targetCache struct {
 // target is a cached exchange.
 type target struct {
 	link.Target
-	allowsKey auth.KeyFilter // nil unless LimitsKeys
+	allowsKey auth.KeyFilter // nil unless LimitsKeys, or if the web service decides
 }
 
 // allowsKeys reports whether the topic permission allows a message's routing key, CC and BCC.
@@ -71,7 +72,7 @@ func (s *Session) check(exchange, key string, properties []byte) (*link.Answer, 
 	return s.call(s.context, &call{request: link.Request{Kind: link.CheckPublish, Publication: p},
 		accept: func(a *link.Answer) {
 			t := target{Target: a.Target}
-			if t.LimitsKeys {
+			if t.LimitsKeys && auth.ServiceUser(s.login) == nil {
 				var id auth.Identity
 				if id.UnmarshalBinary(s.identity) != nil {
 					return // the leader is asked about each message
@@ -87,13 +88,45 @@ func (s *Session) check(exchange, key string, properties []byte) (*link.Answer, 
 // PermitPublish returns an error if the user may not publish m. A message that it permits can still
 // be refused through its Completer.
 func (s *Session) PermitPublish(m *broker.Publication) error {
-	if t, ok := s.targets.get(m.Exchange); ok && t.allowsKeys(m) {
-		user, claimed := amqp091.PropertyBytes(m.Properties).Value(amqp091.PropertyUserID)
-		if !claimed || t.Impersonates || string(user) == s.client.User || auth.IsAlias(s.login, user) {
-			return nil
-		}
+	if u := auth.ServiceUser(s.login); u != nil {
+		return s.askService(permit.HeldPublisher{Service: s.holder.service, User: u, Vhost: s.vhost.Name}, m)
+	}
+	if t, ok := s.targets.get(m.Exchange); ok && t.allowsKeys(m) && s.allowsUserID(&t, m) {
+		return nil
 	}
 	_, err := s.check(m.Exchange, m.RoutingKey, m.Properties)
+	return err
+}
+
+func (s *Session) allowsUserID(t *target, m *broker.Publication) bool {
+	user, claimed := amqp091.PropertyBytes(m.Properties).Value(amqp091.PropertyUserID)
+	return !claimed || t.Impersonates || string(user) == s.client.User || auth.IsAlias(s.login, user)
+}
+
+// askService is PermitPublish for a user of the web service, whose routes the leader does not check.
+func (s *Session) askService(p permit.HeldPublisher, m *broker.Publication) error {
+	if err := p.Exchange(s.context, m.Exchange); err != nil {
+		return s.reportRefusal(m, err)
+	}
+	t, ok := s.targets.get(m.Exchange)
+	if !ok || !s.allowsUserID(&t, m) {
+		a, err := s.check(m.Exchange, m.RoutingKey, m.Properties)
+		if err != nil {
+			return err
+		}
+		t.Target = a.Target
+	}
+	if t.Found && !t.LimitsKeys { // a missing exchange may route by topic before the message arrives
+		return nil
+	}
+	return s.reportRefusal(m, p.Keys(s.context, m.Exchange, m.RoutingKey, m.Properties))
+}
+
+// reportRefusal returns err, and shows it in traces if m is a message and not only an address.
+func (s *Session) reportRefusal(m *broker.Publication, err error) error {
+	if err != nil && len(m.Properties) > 0 {
+		ReportDiscard(s, fsm.MessageRefused, err.Error(), m.Exchange, m.RoutingKey)
+	}
 	return err
 }
 

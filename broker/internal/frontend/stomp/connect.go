@@ -48,6 +48,9 @@ func (n *connection) connect(f *frame.Frame) error {
 		defaults = n.Defaults()
 	}
 	login := n.PasswordOrCertificate(strings.Clone(f.Get("login")), strings.Clone(f.Get("passcode")), defaults)
+	if login.Vhost = n.vhostOf(f.Get("host")); isAddress(login.Vhost) {
+		login.Vhost = n.vhostOf("")
+	}
 	id, refused := n.Login(login)
 	switch {
 	case refused == nil:
@@ -113,18 +116,27 @@ func parseHeartbeat(text string) (receive, send time.Duration, err error) {
 	return receive, send, err
 }
 
+// vhostOf returns the vhost that a header "host" names.
+func (n *connection) vhostOf(host string) string {
+	return strings.Clone(cmp.Or(host[:min(len(host), fsm.MaxNameBytes+1)], n.Defaults().VhostName()))
+}
+
+// isAddress reports whether a client has sent the address that it has dialled, as the standard says.
+func isAddress(host string) bool {
+	return strings.EqualFold(host, "localhost") || net.ParseIP(strings.Trim(host, "[]")) != nil
+}
+
 // open opens the connection's session and channel.
 func (n *connection) open(id *auth.Identity, client broker.Client, host string) (err error) {
-	vhost := strings.Clone(cmp.Or(host[:min(len(host), fsm.MaxNameBytes+1)], n.Defaults().VhostName()))
-	done := n.server.TakeTurn(n.Context(), vhost)
+	vhost := n.vhostOf(host)
+	n.turnGroup = frontend.TurnGroup(vhost, id)
+	done := n.server.TakeTurn(n.Context(), n.turnGroup)
 	if n.session, err = n.Open(id, client, vhost, n); err == nil {
 		n.channel, err = n.session.OpenChannel(1, n)
 	}
 	done()
-	// The standard tells clients to send the address that they have dialled.
-	isAddress := strings.EqualFold(host, "localhost") || net.ParseIP(strings.Trim(host, "[]")) != nil
 	switch missing, forbidden := frontend.VhostRefusal(err, id.Name); {
-	case missing && isAddress:
+	case missing && isAddress(host):
 		return n.open(id, client, "")
 	case missing || forbidden:
 		return fatal("Bad CONNECT", "The virtual host %q does not exist, or user %q has no access to it. "+

@@ -30,6 +30,7 @@ type connection struct {
 	// These fields are constant after CONNECT.
 	session   *frontend.Session
 	channel   *frontend.Channel
+	turnGroup string
 	idInfix   string // between the consumer's tag and the delivery's in a message-id
 	hasAckIDs bool   // a MESSAGE has the header "ack", which its ACK repeats as "id"
 
@@ -194,7 +195,7 @@ func (n *connection) close(cause error, receipt frame.Header) {
 			n.session.ReportUnread("a refused frame")
 		}
 		n.session.Drain(false)
-		done := n.server.TakeTurn(context.Background(), n.session.Vhost())
+		done := n.server.TakeTurn(context.Background(), n.turnGroup)
 		closeErr = n.session.Close()
 		done()
 		channelErr = n.channel.TakeFailure()

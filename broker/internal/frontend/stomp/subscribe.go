@@ -111,7 +111,7 @@ func (n *connection) subscribe(f *frame.Frame) error {
 		declare = n.declaration(r.queue)
 	}
 	n.do(f, func(ctx context.Context, done func()) error {
-		defer n.server.TakeTurn(ctx, n.session.Vhost())()
+		defer n.server.TakeTurn(ctx, n.turnGroup)()
 		switch {
 		case n.find(r.consumer.Tag) != nil:
 			return fatal("Duplicated subscription identifier",

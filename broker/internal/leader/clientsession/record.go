@@ -25,7 +25,11 @@ type Digest [sha256.Size]byte
 
 // DigestOf returns a client's Digest. A user or vhost that was created again gives another.
 func DigestOf(secret []byte, id *auth.Identity, vhost uint64) Digest {
-	return sha256.Sum256(fmt.Appendf(nil, "%x %d %d %t %q", secret, vhost, auth.StoredNumber(id), id.IsToken(), id.Name))
+	text := fmt.Appendf(nil, "%x %d %d %t %q", secret, vhost, auth.StoredNumber(id), id.IsToken(), id.Name)
+	if auth.ServiceUser(id) != nil {
+		text = append(text, " service"...)
+	}
+	return sha256.Sum256(text)
 }
 
 // Env holds the dependencies of a Record.

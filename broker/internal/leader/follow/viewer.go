@@ -39,6 +39,10 @@ func (v *Viewer) refresh() error {
 		return nil
 	}
 	v.version, v.checked = version, time.Now()
+	if auth.ServiceUser(v.Login) != nil {
+		return failure.Errorf(fsm.AccessRefused, "ACCESS_REFUSED - a trace checks every message, so users of the "+
+			"authentication service cannot start one; log in as a stored user")
+	}
 	user, err := v.Resolve(v.Login)
 	if err != nil {
 		return err

@@ -56,9 +56,13 @@ func (m *Step) queuesToSearch(ctx context.Context) ([]fsm.StoredQueue, error) {
 		return nil, err
 	}
 	if m.Queue == "" {
-		return slices.DeleteFunc(m.Machine.StoredQueues(m.Permit.Vhost.Number), func(q fsm.StoredQueue) bool {
-			return !m.Permit.Access().Allows(auth.Read, auth.ExchangeName(q.Name))
-		}), nil
+		readable := slices.DeleteFunc(m.Machine.StoredQueues(m.Permit.Vhost.Number), func(q fsm.StoredQueue) bool {
+			if q.Delayed {
+				return m.Permit.Exchange(auth.Read, q.Name) != nil
+			}
+			return m.Permit.Queue(auth.Read, q.Name) != nil
+		})
+		return readable, m.Permit.Undecided()
 	}
 	if err := m.permitMove(); err != nil {
 		return nil, err

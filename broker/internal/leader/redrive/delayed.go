@@ -60,6 +60,9 @@ func (m *Step) deleteDelayedBatch(ctx context.Context, q fsm.QueueInfo) error {
 		}
 	}
 	m.Reader.Release(batch.Reserved)
+	if err := m.Permit.Undecided(); err != nil {
+		return err
+	}
 	if n := uint64(len(batch.Corrupt)); n > 0 {
 		m.out.Matched += n
 		m.keep(n, fmt.Sprintf(corruptReason, batch.Corrupt[0]))

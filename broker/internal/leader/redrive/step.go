@@ -1,6 +1,7 @@
 package redrive
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -165,7 +166,7 @@ func (m *Step) scan(ctx context.Context) error {
 			err = m.moveMatched(ctx, matched)
 		}
 		m.Reader.Release(batch.Reserved)
-		if err != nil {
+		if err = cmp.Or(err, m.Permit.Undecided()); err != nil {
 			return err
 		}
 		handled += len(matched)

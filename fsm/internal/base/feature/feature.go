@@ -156,4 +156,7 @@ const (
 	// ScaledLimits is the level from which the leader can raise the limits on MQTT sessions, retained
 	// messages and users.
 	ScaledLimits = 26
+
+	// HTTPAuth is the level from which a web service can decide logins. The state machine is unchanged.
+	HTTPAuth = 27
 )

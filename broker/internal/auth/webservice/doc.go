@@ -1,0 +1,6 @@
+// Package webservice asks a web service about logins and permissions, in the format of RabbitMQ's HTTP
+// backend, and caches the answers.
+//
+// Each question has three results: nil, an error that matches [ErrDenied], or another error if the
+// service has not decided. Errors are for the log. They contain no password, and of a URL only its host.
+package webservice

@@ -1,0 +1,142 @@
+package webservice
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"strings"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+)
+
+var errNotConfigured = errors.New("this node has no settings for HTTP authentication")
+
+// User is one login that the service has accepted. Safe for concurrent use.
+type User struct {
+	Name, Tags string // Tags are separated by spaces
+	IP         string
+	ClientID   string // "" unless the client speaks MQTT
+	// LimitWait, unless nil, returns the context for a wait. The caller calls end after the wait.
+	LimitWait func(context.Context) (_ context.Context, end func())
+
+	vhosts sync.Map // has the names for which the last answer was allow
+}
+
+// HasVhost reports whether the last answer about a vhost has allowed it. It makes no request.
+func (u *User) HasVhost(name string) bool {
+	_, ok := u.vhosts.Load(name)
+	return ok
+}
+
+// Vhosts returns the names for which HasVhost is true.
+func (u *User) Vhosts() (names []string) {
+	for name := range u.vhosts.Range {
+		names = append(names, name.(string))
+	}
+	return names
+}
+
+// AddVhost records an answer that another node has received.
+func (u *User) AddVhost(name string) { u.vhosts.Store(strings.Clone(name), true) }
+
+// maxFields is the length of the longest list of names and values, which stays on the stack.
+const maxFields = 20
+
+func withClientID(fields []string, name, id string) []string {
+	if id == "" {
+		return fields
+	}
+	return append(fields, name, id)
+}
+
+func (u *User) vhostFields(buffer []string, vhost string) []string {
+	return withClientID(append(buffer, "username", u.Name, "vhost", vhost, "ip", u.IP, "tags", u.Tags), "client_id", u.ClientID)
+}
+
+func (u *User) objectFields(buffer []string, vhost, kind, name, permission string) []string {
+	return append(buffer, "username", u.Name, "vhost", vhost, "resource", kind, "name", name, "permission", permission,
+		"tags", u.Tags)
+}
+
+func (u *User) resourceFields(buffer []string, vhost, kind, name, permission string) []string {
+	return withClientID(u.objectFields(buffer, vhost, kind, name, permission), "client_id", u.ClientID)
+}
+
+func (u *User) topicFields(buffer []string, vhost, exchange, permission, key string) []string {
+	fields := append(u.objectFields(buffer, vhost, "topic", exchange, permission),
+		"routing_key", key, "variable_map.username", u.Name, "variable_map.vhost", vhost)
+	return withClientID(fields, "variable_map.client_id", u.ClientID)
+}
+
+// limit applies LimitWait.
+func (u *User) limit(ctx context.Context) (_ context.Context, end func()) {
+	if u.LimitWait == nil {
+		return ctx, func() {}
+	}
+	return u.LimitWait(ctx)
+}
+
+// The remaining methods fail if c is nil, as it is on a node without the cluster's settings.
+
+// AskVhosts updates User.HasVhost for the names. A denial is no error.
+func (c *Client) AskVhosts(ctx context.Context, u *User, names ...string) error {
+	ctx, end := u.limit(ctx)
+	defer end()
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxPerUser)
+	for _, name := range names {
+		group.Go(func() error {
+			err := ErrDenied
+			if len(name) <= maxNameBytes {
+				err = c.ask(ctx, u, aboutVhost, u.vhostFields(nil, name))
+			}
+			switch {
+			case err == nil:
+				u.AddVhost(name)
+			case errors.Is(err, ErrDenied):
+				u.vhosts.Delete(name)
+				return nil
+			}
+			return err
+		})
+	}
+	return group.Wait()
+}
+
+// Resource checks a permission on a "queue" or an "exchange".
+func (c *Client) Resource(ctx context.Context, u *User, vhost, kind, name, permission string) error {
+	ctx, end := u.limit(ctx)
+	defer end()
+	return c.ask(ctx, u, aboutResource, u.resourceFields(make([]string, 0, maxFields), vhost, kind, name, permission))
+}
+
+// Topic checks a routing or binding key.
+func (c *Client) Topic(ctx context.Context, u *User, vhost, exchange, permission, key string) error {
+	ctx, end := u.limit(ctx)
+	defer end()
+	return c.ask(ctx, u, aboutTopic, u.topicFields(make([]string, 0, maxFields), vhost, exchange, permission, key))
+}
+
+func (c *Client) ask(ctx context.Context, u *User, s subject, fields []string) error {
+	if c == nil {
+		return errNotConfigured
+	}
+	k := c.cache.keyOf(s, fields)
+	if known, ok := c.cache.get(k); ok {
+		return known.denial
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	r := &request{subject: s, key: k, user: u.Name, form: encodeForm(fields), shared: true}
+	r.keep = func(a answer) {
+		lifetime := cmp.Or(c.config.CacheTime, shortCacheTime)
+		if a.denial != nil {
+			a.denial, lifetime = ErrDenied, min(lifetime, shortCacheTime)
+		}
+		c.cache.put(r.key, r.user, answer{denial: a.denial}, lifetime)
+	}
+	a, err := c.await(ctx, r)
+	return cmp.Or(err, a.denial)
+}

@@ -1,0 +1,136 @@
+package webservice
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode"
+)
+
+const (
+	maxAnswerBytes = 4 << 10
+	maxReasonBytes = 256
+)
+
+// ErrDenied means that the service has refused, or that the question was too long or invalid to ask.
+var ErrDenied = errors.New("denied by the authentication service")
+
+// answer is a decision of the service.
+type answer struct {
+	denial error  // nil allows
+	tags   string // separated by spaces
+}
+
+// endpoint is one of the service's URLs.
+type endpoint struct {
+	url       *url.URL
+	get       bool
+	transport *http.Transport
+	failed    atomic.Pointer[time.Time] // nil if the last request was answered
+}
+
+// encodeForm encodes alternating names and values, in their order.
+func encodeForm(fields []string) string {
+	var form strings.Builder
+	for i := 0; i < len(fields); i += 2 {
+		if i > 0 {
+			form.WriteByte('&')
+		}
+		form.WriteString(fields[i] + "=" + url.QueryEscape(fields[i+1]))
+	}
+	return form.String()
+}
+
+// send makes one request. It uses the transport directly, which follows no redirect and does not add
+// the URL to errors.
+func (e *endpoint) send(ctx context.Context, form string) (status int, body string, err error) {
+	method, target, content := http.MethodPost, *e.url, io.Reader(strings.NewReader(form))
+	if e.get {
+		method, content = http.MethodGet, nil
+		target.RawQuery = strings.TrimPrefix(target.RawQuery+"&"+form, "&")
+	}
+	r, err := http.NewRequestWithContext(ctx, method, target.String(), content)
+	if err != nil {
+		return 0, "", errors.New("the URL is invalid")
+	}
+	if !e.get {
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		r.Header["Idempotency-Key"] = nil // not sent; repeats a request on a connection that was closed as idle
+	}
+	if user := target.User; user != nil {
+		password, _ := user.Password()
+		r.SetBasicAuth(user.Username(), password)
+	}
+	response, err := e.transport.RoundTrip(r)
+	if err != nil {
+		return 0, "", withoutResponse(err)
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes+1))
+	if err != nil {
+		return 0, "", withoutResponse(err)
+	}
+	return response.StatusCode, string(text), nil
+}
+
+// withoutResponse replaces an error that may quote the response, which can repeat the request.
+func withoutResponse(err error) error {
+	if e, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return e
+	}
+	if e, ok := errors.AsType[tls.RecordHeaderError](err); ok {
+		return e
+	}
+	if e, ok := errors.AsType[*net.OpError](err); ok {
+		return e
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return errTimeout
+	}
+	return errors.New("the connection ended without a valid HTTP response")
+}
+
+// parseAnswer returns the decision in a response. redact removes secrets from a reason.
+func parseAnswer(status int, body string, redact func(string) string) (answer, error) {
+	switch {
+	case status/100 == 4 && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests:
+		return answer{denial: fmt.Errorf("%w with status %d", ErrDenied, status)}, nil
+	case status != http.StatusOK && status != http.StatusCreated:
+		return answer{}, fmt.Errorf("the response has status %d", status)
+	case len(body) > maxAnswerBytes:
+		return answer{}, fmt.Errorf("the response is longer than %d bytes", maxAnswerBytes)
+	}
+	word, rest := strings.TrimSpace(strings.TrimPrefix(body, "\ufeff")), ""
+	if at := strings.IndexFunc(word, unicode.IsSpace); at >= 0 {
+		word, rest = word[:at], strings.TrimSpace(word[at:])
+	}
+	switch word = strings.ToLower(word); {
+	case word == "allow":
+		return answer{tags: strings.Join(strings.Fields(strings.ToLower(rest)), " ")}, nil
+	case word == "deny" && rest == "":
+		return answer{denial: ErrDenied}, nil
+	case word == "deny":
+		rest = redact(rest)
+		return answer{denial: fmt.Errorf("%w: %s", ErrDenied, rest[:min(len(rest), maxReasonBytes)])}, nil
+	}
+	return answer{}, errors.New("the response begins with neither allow nor deny")
+}
+
+// redact removes a password and the URL's secrets from a text of the service.
+func (e *endpoint) redact(text, password string) string {
+	own, _ := e.url.User.Password()
+	for _, secret := range []string{password, own, e.url.RawQuery, strings.Trim(e.url.Path, "/")} {
+		if secret != "" {
+			text = strings.NewReplacer(secret, "***", url.QueryEscape(secret), "***").Replace(text)
+		}
+	}
+	return text
+}
