@@ -234,42 +234,43 @@ func TestMatrix(t *testing.T) {
 
 // The matrix checks that lists hide enough. This test checks that they do not hide too much.
 func TestListsShowWhatTheUserMaySee(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		m := newMatrix(w)
-		for _, c := range []struct {
-			path, text string
-			sees       rule
-		}{
-			{"vhosts", `"name":"vhome"`, seesVhost},
-			{"vhosts?columns=name,messages,messages_unacknowledged",
-				`"messages":1,"messages_unacknowledged":1,"name":"vsecret"`, monitors},
-			{"vhost-limits", "vhome", seesVhost},
-			{"user-limits", "bystander", administers},
-			{"user-limits/bystander", "max-channels", administers},
-			{"queues", "vhome-q", seesContents},
-			{"queues", "vsecret-q", administers},
-			{"queues", `"owner_pid_details":{"name":"strangerhost:1`,
-				func(p persona) bool { return monitors(p) && seesContents(p) }},
-			{"queues/vhome/vhome-held", "tag-strangerhost", func(p persona) bool { return monitors(p) && seesContents(p) }},
-			{"queues/vhome/vhome-held/messages", "strangerhost:1", func(p persona) bool { return monitors(p) && may("r")(p) }},
-			{"exchanges", "vhome-x", seesContents},
-			{"bindings", "vhome-x", seesContents},
-			{"policies", "vhome-p", seesContents},
-			{"operator-policies", "vhome-p", seesContents},
-			{"connections", "strangerhost:1", monitors},
-			{"channels", "strangerhost:1", monitors},
-			{"consumers", "tag-strangerhost", monitors},
-			{"overview", `{"channels":3,"connections":3,"consumers":3,"exchanges":35,"queues":12}`, monitors},
-			{"overview", `{"channels":0,"connections":0,"consumers":0,"exchanges":9,"queues":4}`,
-				func(p persona) bool { return tagged(p) && !monitors(p) && p.vhost != "" }},
-			{"overview", `"publish":`, monitors},
-		} {
-			for _, p := range personas() {
-				got := m.relayed.As(p.name()).Do("GET", "/api/"+c.path, "")
-				if strings.Contains(got.Body, c.text) != c.sees(p) {
-					t.Errorf("%s as %s: want %s to be shown: %v; got %.600s", c.path, p.name(), c.text, c.sees(p), got.Body)
-				}
+	inWorld(t, func(_ *testing.T, w *world) { newMatrix(w).checkLists() })
+}
+
+func (m *matrix) checkLists() {
+	for _, c := range []struct {
+		path, text string
+		sees       rule
+	}{
+		{"vhosts", `"name":"vhome"`, seesVhost},
+		{"vhosts?columns=name,messages,messages_unacknowledged",
+			`"messages":1,"messages_unacknowledged":1,"name":"vsecret"`, monitors},
+		{"vhost-limits", "vhome", seesVhost},
+		{"user-limits", "bystander", administers},
+		{"user-limits/bystander", "max-channels", administers},
+		{"queues", "vhome-q", seesContents},
+		{"queues", "vsecret-q", administers},
+		{"queues", `"owner_pid_details":{"name":"strangerhost:1`,
+			func(p persona) bool { return monitors(p) && seesContents(p) }},
+		{"queues/vhome/vhome-held", "tag-strangerhost", func(p persona) bool { return monitors(p) && seesContents(p) }},
+		{"queues/vhome/vhome-held/messages", "strangerhost:1", func(p persona) bool { return monitors(p) && may("r")(p) }},
+		{"exchanges", "vhome-x", seesContents},
+		{"bindings", "vhome-x", seesContents},
+		{"policies", "vhome-p", seesContents},
+		{"operator-policies", "vhome-p", seesContents},
+		{"connections", "strangerhost:1", monitors},
+		{"channels", "strangerhost:1", monitors},
+		{"consumers", "tag-strangerhost", monitors},
+		{"overview", `{"channels":3,"connections":3,"consumers":3,"exchanges":35,"queues":12}`, monitors},
+		{"overview", `{"channels":0,"connections":0,"consumers":0,"exchanges":9,"queues":4}`,
+			func(p persona) bool { return tagged(p) && !monitors(p) && p.vhost != "" }},
+		{"overview", `"publish":`, monitors},
+	} {
+		for _, p := range personas() {
+			got := m.relayed.As(p.name()).Do("GET", "/api/"+c.path, "")
+			if strings.Contains(got.Body, c.text) != c.sees(p) {
+				m.t.Errorf("%s as %s: want %s to be shown: %v; got %.600s", c.path, p.name(), c.text, c.sees(p), got.Body)
 			}
 		}
-	})
+	}
 }

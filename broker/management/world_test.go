@@ -28,15 +28,17 @@ type world struct {
 func inWorld(t *testing.T, test func(*testing.T, *world), configure ...func(*server.Config)) {
 	t.Helper()
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t}
-		w.Cluster = webtest.Start(t, append(configure, w.log.Capture)...)
-		w.leader, w.followers = w.Roles()
-		w.direct, w.relayed = w.Client("192.0.2.1", w.leader), w.Client("192.0.2.2", w.followers[0])
-		w.root = w.direct.As(webtest.Root)
-		time.Sleep(5 * time.Second) // until the feature level has risen
-		test(t, w)
-	})
+	synctest.Test(t, func(t *testing.T) { test(t, newWorld(t, configure...)) })
+}
+
+func newWorld(t *testing.T, configure ...func(*server.Config)) *world {
+	w := &world{t: t}
+	w.Cluster = webtest.Start(t, append(configure, w.log.Capture)...)
+	w.leader, w.followers = w.Roles()
+	w.direct, w.relayed = w.Client("192.0.2.1", w.leader), w.Client("192.0.2.2", w.followers[0])
+	w.root = w.direct.As(webtest.Root)
+	time.Sleep(5 * time.Second) // until the feature level has risen
+	return w
 }
 
 // connect opens a connection of a user, whose label is "PEER:1 -> broker:5672".

@@ -79,7 +79,7 @@ func (id *Identity) UnmarshalBinary(data []byte) error {
 		}
 		decoded.service = &webservice.User{Name: decoded.Name, Tags: login[0], IP: login[1], ClientID: login[2]}
 		for _, vhost := range login[3:] {
-			decoded.service.AddVhost(vhost)
+			decoded.service.SetVhost(vhost, true)
 		}
 	} else if fields[2] != "" {
 		decoded.token = new(oauth.Token)

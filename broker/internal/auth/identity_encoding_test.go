@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
+	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 )
 
 var encodableIdentities = []*Identity{
@@ -14,6 +15,13 @@ var encodableIdentities = []*Identity{
 	{Name: "guest", kind: defaultUser, local: true},
 	{Name: "al\xffice", kind: storedUser, number: 1 << 40, hash: test12},
 	{Name: "bob", kind: tokenUser, token: &oauth.Token{User: "bob", Expires: time.Unix(2e9, 0).UTC(), Tags: []string{"management"}}},
+	serviceIdentity(),
+}
+
+func serviceIdentity() *Identity {
+	u := &webservice.User{Name: "bot", Tags: "a b", IP: "192.0.2.1", ClientID: "c1"}
+	u.SetVhost("/", true)
+	return &Identity{Name: u.Name, kind: serviceUser, service: u}
 }
 
 func expectRoundTrip(t testing.TB, id *Identity) []byte {
@@ -30,7 +38,7 @@ func expectRoundTrip(t testing.TB, id *Identity) []byte {
 }
 
 func TestIdentitySurvivesEncoding(t *testing.T) {
-	if n := reflect.TypeFor[Identity]().NumField(); n != 7 {
+	if n := reflect.TypeFor[Identity]().NumField(); n != 8 {
 		t.Fatalf("Identity has %d fields: encode the new ones", n)
 	}
 	expectRoundTrip(t, &Identity{Name: "a", kind: storedUser, alias: "a@example.com"})
@@ -72,7 +80,7 @@ func FuzzIdentityEncoding(f *testing.F) {
 			return
 		}
 		// A stored user has a token too if the token only served to log in.
-		if id.IsEmbedded() || id.IsToken() && id.token == nil || id.kind == anonymousClient && id.token != nil {
+		if id.IsEmbedded() || id.IsToken() && (id.token == nil) == (id.service == nil) || id.kind == anonymousClient && id.token != nil {
 			t.Fatalf("decoded %+v", id)
 		}
 		expectRoundTrip(t, &id)

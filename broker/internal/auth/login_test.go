@@ -29,6 +29,8 @@ func (s *oneUser) create(number uint64) {
 	s.user = fsm.UserInfo{Number: number, Name: "alice", Algorithm: password.SHA256, Hash: test12}
 }
 
+func (s *oneUser) Vhosts() []fsm.VhostInfo { return nil }
+
 func (s *oneUser) User(name string) (fsm.UserInfo, bool) {
 	if name == "" || name != s.user.Name {
 		return fsm.UserInfo{}, false

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -20,25 +22,37 @@ type User struct {
 	// LimitWait, unless nil, returns the context for a wait. The caller calls end after the wait.
 	LimitWait func(context.Context) (_ context.Context, end func())
 
-	vhosts sync.Map // has the names for which the last answer was allow
+	mu     sync.Mutex
+	vhosts map[string]bool // has the names for which the last answer was allow; guarded by mu
 }
 
 // HasVhost reports whether the last answer about a vhost has allowed it. It makes no request.
 func (u *User) HasVhost(name string) bool {
-	_, ok := u.vhosts.Load(name)
-	return ok
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.vhosts[name]
 }
 
 // Vhosts returns the names for which HasVhost is true.
-func (u *User) Vhosts() (names []string) {
-	for name := range u.vhosts.Range {
-		names = append(names, name.(string))
-	}
-	return names
+func (u *User) Vhosts() []string {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return slices.Sorted(maps.Keys(u.vhosts))
 }
 
-// AddVhost records an answer that another node has received.
-func (u *User) AddVhost(name string) { u.vhosts.Store(strings.Clone(name), true) }
+// SetVhost records an answer, which another node may have received.
+func (u *User) SetVhost(name string, allowed bool) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	switch {
+	case !allowed:
+		delete(u.vhosts, name)
+	case u.vhosts == nil:
+		u.vhosts = map[string]bool{strings.Clone(name): true}
+	default:
+		u.vhosts[strings.Clone(name)] = true
+	}
+}
 
 // maxFields is the length of the longest list of names and values, which stays on the stack.
 const maxFields = 20
@@ -91,14 +105,11 @@ func (c *Client) AskVhosts(ctx context.Context, u *User, names ...string) error 
 			if len(name) <= maxNameBytes {
 				err = c.ask(ctx, u, aboutVhost, u.vhostFields(nil, name))
 			}
-			switch {
-			case err == nil:
-				u.AddVhost(name)
-			case errors.Is(err, ErrDenied):
-				u.vhosts.Delete(name)
-				return nil
+			if err != nil && !errors.Is(err, ErrDenied) {
+				return err
 			}
-			return err
+			u.SetVhost(name, err == nil)
+			return nil
 		})
 	}
 	return group.Wait()

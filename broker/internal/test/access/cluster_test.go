@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/test/nodetest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/protocol/native"
@@ -22,13 +23,19 @@ type testCluster struct {
 	leader   *nodetest.Node
 	admin    *nativeClient                 // the default user's connection to the leader
 	slowDisk atomic.Pointer[nodetest.Node] // the node whose fsyncs take 20 ms
+
+	service *webtest.AuthService    // nil unless a web service decides
+	served  atomic.Pointer[profile] // the rights that service gives the subject
 }
 
 // onCluster runs a parallel test in virtual time, on a new cluster that holds the fixture.
-func onCluster(t *testing.T, test func(t *testing.T, c *testCluster)) {
+func onCluster(t *testing.T, test func(t *testing.T, c *testCluster), prepare ...func(*testCluster)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := &testCluster{t: t}
+		for _, f := range prepare {
+			f(c)
+		}
 		c.Cluster = nodetest.Start(t, 3, c.configure)
 		c.Net.Delay(latency)
 		c.AwaitFeatureLevel()
@@ -42,6 +49,9 @@ func onCluster(t *testing.T, test func(t *testing.T, c *testCluster)) {
 func (c *testCluster) configure(config *server.Config) {
 	id := config.Cluster.NodeID
 	config.Broker = broker.Config{DefaultUser: defaultUser, DefaultPassword: password, Anonymous: "any"}
+	if c.service != nil {
+		c.service.Configure(config)
+	}
 	config.Cluster.Files = vfs.Hook(config.Cluster.Files, func(op vfs.Op, _ string, size int, call func(int) error) error {
 		if slow := c.slowDisk.Load(); op == vfs.OpSync && slow != nil && slow.ID == id {
 			time.Sleep(20 * time.Millisecond)

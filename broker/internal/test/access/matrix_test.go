@@ -16,7 +16,11 @@ func (c *testCluster) check(p *profile, conn client, rows ...*request) {
 		if !conn.knows(r) || r.holds && p.noVhost {
 			continue
 		}
-		if r.holds {
+		if r.holds && c.service != nil {
+			c.served.Store(&profile{patterns: uniform(all)})
+			conn.hold("jobs")
+			c.served.Store(p)
+		} else if r.holds {
 			c.administer(permitAll(home, subject))
 			conn.hold("jobs")
 			c.administer(p.permission())

@@ -1,3 +1,4 @@
-// Package directory tests LDAP logins: in virtual time against a fake server that can misbehave and, with
-// the build tag clients, against OpenLDAP's slapd and a Samba domain controller.
+// Package directory tests the logins that LDAP or a web service decides: in virtual time against fake
+// servers that can misbehave and, with the build tag clients, against OpenLDAP's slapd and a Samba domain
+// controller.
 package directory
