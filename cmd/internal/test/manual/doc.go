@@ -1,5 +1,5 @@
-// Package manual runs the programs and commands of docs/start/tutorial.md, docs/start/production.md and
-// docs/start/embedding.md, which it extracts from those pages. They run in namespaces of their own, so the
+// Package manual runs the programs and commands of guides such as docs/start/tutorial.md and
+// docs/start/production.md, which it extracts from those pages. They run in namespaces of their own, so the
 // printed addresses and paths need no replacing.
 //
 // The tests have the build tag manual, and need Linux and root. .ci/manual runs them, and provides
