@@ -143,8 +143,12 @@ func TestSlowLeaderTransfersLeadership(t *testing.T) {
 			t.Fatalf("got leader %d after 20 s, want another than %d", leader, old)
 		}
 		term := c.term()
-		time.Sleep(70 * time.Second)
-		expectProblemNames(t, c, old)
+		time.Sleep(40 * time.Second)
+		// The problem must last, also after the former leader has stopped reporting its transfer.
+		for end := time.Now().Add(30 * time.Second); time.Now().Before(end) && !t.Failed(); {
+			time.Sleep(3 * time.Second)
+			expectProblemNames(t, c, old)
+		}
 		heal()
 		time.Sleep(70 * time.Second)
 		if problems := slowProblems(t, c); len(problems) > 0 {

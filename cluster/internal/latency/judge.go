@@ -15,6 +15,9 @@ const (
 	persistence = 7 * time.Second
 	// slowLink is the round trip from which a link is reported.
 	slowLink = 50 * time.Millisecond
+	// maxSilence is how long a link is remembered while its follower answers no heartbeat. On a lossy
+	// link, TCP's retransmissions can take several rounds. A longer silence is an outage.
+	maxSilence = 30 * time.Second
 	// reportTransferFor is how long a former leader reports that it was slow.
 	reportTransferFor = time.Minute
 
@@ -78,6 +81,26 @@ type leaderState struct {
 type link struct {
 	trend
 	roundTrip time.Duration // of the latest slow round
+	silence   time.Duration // since the latest round with an answer
+}
+
+// linksAfter returns the links after a round. A round without an answer does not show whether a link
+// is slow, so it leaves the trend as it is.
+func linksAfter(before map[string]link, s Survey, took time.Duration) map[string]link {
+	links := map[string]link{}
+	for server, l := range before {
+		if l.silence += took; l.silence < maxSilence {
+			links[server] = l
+		}
+	}
+	for server, roundTrip := range s.withoutLoad().RoundTrips {
+		l := before[server]
+		if roundTrip >= slowLink {
+			l.roundTrip = s.Own.RoundTrips[server]
+		}
+		links[server] = link{trend: l.after(took, roundTrip >= slowLink), roundTrip: l.roundTrip}
+	}
+	return links
 }
 
 // Suspects reports whether the followers should measure the next round too.
@@ -93,16 +116,8 @@ func (j *Judge) Observe(s Survey) (successor, reason string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	t, took := &j.term, min(s.Took, 2*Round) // a pause of the process must not decide alone
-	links := map[string]link{}
-	for server, roundTrip := range s.withoutLoad().RoundTrips {
-		l := t.links[server]
-		if roundTrip >= slowLink {
-			l.roundTrip = s.Own.RoundTrips[server]
-		}
-		links[server] = link{l.after(took, roundTrip >= slowLink), l.roundTrip}
-	}
 	successor, best := s.successor()
-	t.latest, t.links = s, links
+	t.latest, t.links = s, linksAfter(t.links, s, took)
 	t.slow, t.leaseless = t.slow.after(took, successor != ""), t.leaseless.after(took, s.Leaseless)
 	if successor == "" {
 		return "", ""

@@ -90,3 +90,37 @@ func TestOnlyLastingSlownessCausesTransfers(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowLinkIsReportedThroughShortSilences(t *testing.T) {
+	even := []time.Duration{1, 1, 1}
+	fast, slow, silent := survey(even, even), survey(even, []time.Duration{1, 200, 1}), survey(even, even)
+	delete(silent.Own.RoundTrips, "b")
+	const longest = int(maxSilence/Round) - 1
+	var j Judge
+	for _, step := range []struct {
+		name     string
+		survey   Survey
+		rounds   int
+		reported bool // after each round
+	}{
+		{"silence of an unknown link", silent, 5, false},
+		{"first slow rounds", slow, 3, false},
+		{"silence before the report", silent, 5, false},
+		{"lasting slowness", slow, 1, true},
+		{"retransmissions", silent, longest, true},
+		{"late answer", slow, 1, true},
+		{"further retransmissions", silent, longest, true},
+		{"outage", silent, 5, false},
+		{"slow return", slow, 3, false},
+		{"lasting slowness after the return", slow, 1, true},
+		{"first fast rounds", fast, 3, true},
+		{"recovery", fast, 1, false},
+	} {
+		for round := range step.rounds {
+			j.Observe(step.survey)
+			if got := j.Findings(); (len(got) == 1 && got[0].NodeID == "b") != step.reported {
+				t.Fatalf("%s, round %d: got %v, want a report of b: %t", step.name, round, got, step.reported)
+			}
+		}
+	}
+}
