@@ -138,10 +138,16 @@ func TestSlowLeaderTransfersLeadership(t *testing.T) {
 		old := c.Leader()
 		heal := c.slow(s, old)
 		defer heal()
-		time.Sleep(20 * time.Second)
-		if leader := c.Leader(); leader == old || leader < 0 {
-			t.Fatalf("got leader %d after 20 s, want another than %d", leader, old)
+		limit := 20 * time.Second
+		if s.loss > 0 {
+			// Lost packets make a few percent of the transfers time out. The leader repeats them after
+			// 4, 16 and 64 s.
+			limit = 3 * time.Minute
 		}
+		if !await(limit, func() bool { return c.Leader() != old && c.Leader() >= 0 }) {
+			t.Fatalf("got leader %d after %v, want another than %d", c.Leader(), limit, old)
+		}
+		time.Sleep(10 * time.Second) // the slow node learns the new term late
 		term := c.term()
 		time.Sleep(40 * time.Second)
 		// The problem must last, also after the former leader has stopped reporting its transfer.
