@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"net/url"
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
@@ -33,6 +34,24 @@ type OAuth struct {
 	// StoredPermissions makes a token log in as the stored user of its name. Of its scopes, only the
 	// tags apply.
 	StoredPermissions bool
+
+	// DiscoveryURL is the URL of the discovery document; "" derives it from Issuer.
+	DiscoveryURL string      `json:"-"`
+	Client       OAuthClient `json:"-"` // the console's login button
+}
+
+// OAuthClient lets the console's users log in at the issuer. The zero value disables that.
+type OAuthClient struct {
+	ID     string
+	Secret string   // "" for a public client
+	Scopes []string // to request; none means openid and profile
+	// AuthorizationParams are added to the URL of the login page, and TokenParams to the request that
+	// redeems the code.
+	AuthorizationParams, TokenParams url.Values
+	// DiscoveryURL replaces that of OAuth for the console. AuthorizationURL and TokenURL replace the
+	// discovered endpoints.
+	DiscoveryURL, AuthorizationURL, TokenURL string
+	Required                                 bool // the console accepts no passwords; the management API still does
 }
 
 // CheckOAuthURL returns an error unless signing keys can be fetched safely from the URL: it must
@@ -60,10 +79,11 @@ func (o OAuth) config() *oauth.Config {
 	return &oauth.Config{Issuer: o.Issuer, JWKSURL: o.JWKSURL, CAFile: o.CAFile, IssuerAliases: o.IssuerAliases,
 		KeyFiles: o.KeyFiles, Audience: o.Audience, AudienceClaim: o.AudienceClaim, OtherAudiences: o.OtherAudiences,
 		ScopePrefix: o.ScopePrefix, UserClaims: o.UserClaims, ScopeClaims: o.ScopeClaims, ScopeAliases: o.ScopeAliases,
-		ResourceType: o.ResourceType, StoredPermissions: o.StoredPermissions}
+		ResourceType: o.ResourceType, StoredPermissions: o.StoredPermissions, DiscoveryURL: o.DiscoveryURL}
 }
 
-// openTokens gives the broker a token verifier. It does not contact the issuer.
+// openTokens gives the broker a token verifier, and the console its client. It does not contact the
+// issuer.
 func (s *Server) openTokens(c *broker.Config) (err error) {
 	if !s.config.OAuth.Enabled() {
 		return nil
@@ -75,6 +95,9 @@ func (s *Server) openTokens(c *broker.Config) (err error) {
 	}
 	s.tokens, err = oauth.New(*config)
 	c.Tokens = s.tokens
+	if client := s.config.OAuth.Client; err == nil && client.ID != "" {
+		s.provider, err = oauth.NewClient(*config, oauth.ClientConfig(client))
+	}
 	return err
 }
 

@@ -132,11 +132,12 @@ type Server struct {
 
 	ignoredKeys ignoredKeys
 
-	loader  *definitions.Loader // nil without Config.Definitions
-	tokens  *oauth.Verifier     // nil without Config.OAuth
-	ldap    *ldap.Client        // nil without Config.LDAP
-	service *webservice.Client  // nil without Config.HTTPAuth
-	spans   *otlp.Exporter      // nil without Config.OTLP
+	loader   *definitions.Loader // nil without Config.Definitions
+	tokens   *oauth.Verifier     // nil without Config.OAuth
+	provider *oauth.Client       // nil without Config.OAuth.Client
+	ldap     *ldap.Client        // nil without Config.LDAP
+	service  *webservice.Client  // nil without Config.HTTPAuth
+	spans    *otlp.Exporter      // nil without Config.OTLP
 
 	watch *vfs.Watch // detects hung file operations
 	disk  *disk

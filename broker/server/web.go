@@ -72,7 +72,8 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 			own.ServeHTTP(w, r)
 		}
 	})
-	sessions := websession.Config{Access: s.broker, NodeID: s.node.Self().NodeID, Version: s.config.Cluster.Version}
+	sessions := websession.Config{Access: s.broker, NodeID: s.node.Self().NodeID, Version: s.config.Cluster.Version,
+		Provider: s.provider}
 	web := httpapi.NewServer(websession.Site(s.config.HTTP).Wrap(websession.Wrap(sessions, routes)))
 	web.RegisterOnShutdown(stop)
 	return web, leader

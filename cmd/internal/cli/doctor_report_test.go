@@ -69,7 +69,8 @@ func TestReportHasNoSecretsOrMessages(t *testing.T) {
 	other := fakeNode(t, http.NotFound)
 	settings := append(anyPorts(t.TempDir()), "--default-user=root", "--default-password="+password, "--memory=1GiB",
 		"--log-format=text", "--http-headers=X-Key:"+planted, "--otlp-endpoint=http://u:"+planted+"@"+other+"/?key="+planted,
-		"--oauth-issuer=https://"+other, "--oauth-audience=warren", "--oauth-jwks-url=https://"+other+"/"+planted+"?a=1&key="+planted)
+		"--oauth-issuer=https://"+other, "--oauth-audience=warren", "--oauth-jwks-url=https://"+other+"/"+planted+"?a=1&key="+planted,
+		"--oauth-client-id=console", "--oauth-client-secret="+planted, "--oauth-token-params=key="+planted)
 	node := startNode(t, settings...)
 	t.Setenv("WARREN_SERVERS", node.native)
 	runLines(t, "declare queue q --durable", "publish '' q --body "+planted+" --header key="+planted+" --property correlation-id="+planted)

@@ -12,4 +12,9 @@
 // replicated ones need a leader. Signed tokens need a shared secret and a way to replace it. The
 // cost is that one session cannot be revoked by itself, and that both halves together reveal the
 // password.
+//
+// A login at an OAuth 2 provider yields such a session with the access token as its credentials.
+// The page also gets the refresh token, sealed with the same key, and sends it only to renew the
+// session or to log out. The tokens are not in cookies, which hold 4 KiB each. Between its start
+// and its finish, a login is a cookie that is named after the state and holds the PKCE verifier.
 package websession

@@ -4,11 +4,13 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
+	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
 )
 
@@ -30,11 +32,13 @@ type Access interface {
 type Config struct {
 	Access          Access
 	NodeID, Version string
+	Provider        *oauth.Client // nil if the console offers no login at an identity provider
 }
 
 type endpoint struct {
 	Config
-	origin *http.CrossOriginProtection
+	origin        *http.CrossOriginProtection
+	anyone, users slots
 }
 
 type sessionBody struct {
@@ -42,6 +46,7 @@ type sessionBody struct {
 	StatusAccess bool      `json:"status_access"`
 	NodeID       string    `json:"node_id"`
 	Version      string    `json:"version"`
+	OAuth        string    `json:"oauth,omitempty"` // "offered" or "required" if there is a provider
 }
 
 type userBody struct {
@@ -50,7 +55,9 @@ type userBody struct {
 }
 
 type tokenBody struct {
-	Token string `json:"token"`
+	Token     string  `json:"token"`
+	Renewal   string  `json:"renewal,omitempty"`    // the sealed refresh token
+	ExpiresIn float64 `json:"expires_in,omitempty"` // seconds; only for a login at the provider
 }
 
 type errorBody struct {
@@ -64,14 +71,17 @@ func (e *endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusForbidden, errorBody{"forbidden", "cross-origin requests may not make changes"})
 		return
 	}
+	if step, ok := strings.CutPrefix(r.URL.EscapedPath(), providerPath); ok {
+		e.serveProvider(w, r, step)
+		return
+	}
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
 		e.describe(w, r)
 	case http.MethodPost:
 		e.logIn(w, r)
 	case http.MethodDelete:
-		setKey(w, r, "", -1)
-		w.WriteHeader(http.StatusNoContent)
+		e.logOut(w, r)
 	default:
 		w.Header().Set("Allow", "DELETE, GET, HEAD, POST")
 		writeJSON(w, http.StatusMethodNotAllowed, errorBody{"method_not_allowed", "use GET, POST or DELETE"})
@@ -81,6 +91,12 @@ func (e *endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // describe succeeds without a login too, because the console asks before it shows the login form.
 func (e *endpoint) describe(w http.ResponseWriter, r *http.Request) {
 	session := sessionBody{StatusAccess: !e.Access.StatusNeedsLogin()}
+	if e.Provider != nil {
+		session.OAuth = "offered"
+		if e.Provider.Required() {
+			session.OAuth = "required"
+		}
+	}
 	switch user, failure := e.user(r); {
 	case failure == nil:
 		session.User = &userBody{user.Name, append([]string{}, user.Tags...)}
@@ -94,17 +110,17 @@ func (e *endpoint) describe(w http.ResponseWriter, r *http.Request) {
 }
 
 func (e *endpoint) logIn(w http.ResponseWriter, r *http.Request) {
+	if e.Provider != nil && e.Provider.Required() {
+		writeJSON(w, http.StatusForbidden, errorBody{"forbidden", "the console accepts only logins at the identity provider"})
+		return
+	}
 	if _, failure := e.user(r); failure != nil {
 		writeFailure(w, failure)
 		return
 	}
-	token, key, err := seal(r.Header.Get("Authorization"), time.Now().Add(lifetime))
-	if err != nil {
-		writeJSON(w, http.StatusInternalServerError, errorBody{"internal", err.Error()})
-		return
-	}
-	setKey(w, r, key, int(lifetime.Seconds()))
-	writeJSON(w, http.StatusOK, tokenBody{token})
+	key := newKey()
+	setCookie(w, r, cookieName(r), key, int(lifetime.Seconds()))
+	writeJSON(w, http.StatusOK, tokenBody{Token: seal(r.Header.Get("Authorization"), key, time.Now().Add(lifetime))})
 }
 
 // user returns the request's user if it may use the management API.
@@ -129,7 +145,7 @@ func writeFailure(w http.ResponseWriter, f *httpauth.Failure) {
 	writeJSON(w, f.Status, errorBody{f.Code, f.Reason})
 }
 
-func writeJSON[Body sessionBody | tokenBody | errorBody](w http.ResponseWriter, status int, body Body) {
+func writeJSON[Body sessionBody | tokenBody | startBody | errorBody](w http.ResponseWriter, status int, body Body) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(status)

@@ -14,22 +14,27 @@ const (
 	lifetime    = 8 * time.Hour
 )
 
-// Wrap returns a handler that serves Path, and passes other requests to next. If a request has the
-// Warren-Session header, next sees the session's credentials in the Authorization header, or none
-// if the session is not valid.
+// Wrap returns a handler that serves Path and the login at the identity provider, and passes other
+// requests to next. If a request has the Warren-Session header, next sees the session's credentials
+// in the Authorization header, or none if the session is not valid.
 func Wrap(c Config, next http.Handler) http.Handler {
-	sessions := &endpoint{Config: c, origin: http.NewCrossOriginProtection()}
+	sessions := &endpoint{Config: c, origin: http.NewCrossOriginProtection(),
+		anyone: make(slots, maxProviderRequests), users: make(slots, maxProviderRequests)}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		atEndpoint := r.URL.EscapedPath() == Path
+		path := r.URL.EscapedPath()
+		atEndpoint := path == Path || strings.HasPrefix(path, providerPath)
 		if token := r.Header.Get(tokenHeader); token != "" {
 			w = noPrompt{w}
-			if loggingIn := atEndpoint && r.Method == http.MethodPost; !loggingIn {
+			if changesSession := atEndpoint && (r.Method == http.MethodPost || r.Method == http.MethodDelete); !changesSession {
 				r = withCredentials(r, token)
 			}
 		}
-		if atEndpoint {
+		switch {
+		case atEndpoint:
 			sessions.ServeHTTP(w, r)
-		} else {
+		case path == "/"+callbackPath && r.Method == http.MethodGet && c.Provider != nil:
+			returnToConsole(w, r)
+		default:
 			next.ServeHTTP(w, r)
 		}
 	})
@@ -72,12 +77,12 @@ func cookiePath(r *http.Request) string {
 	return probe.Path
 }
 
-// setKey stores a session's key in the browser. A negative maxAge, in seconds, deletes it.
-func setKey(w http.ResponseWriter, r *http.Request, key string, maxAge int) {
+// setCookie stores a secret in the browser. A negative maxAge, in seconds, deletes it.
+func setCookie(w http.ResponseWriter, r *http.Request, name, value string, maxAge int) {
 	// Behind a proxy that ends TLS, only the origin shows the scheme that the browser uses.
 	secure := r.TLS != nil || netio.TLSFrom(r.Context()) != nil ||
 		strings.HasPrefix(r.Header.Get("Origin"), "https://")
-	http.SetCookie(w, &http.Cookie{Name: cookieName(r), Value: key, Path: cookiePath(r), MaxAge: maxAge,
+	http.SetCookie(w, &http.Cookie{Name: name, Value: value, Path: cookiePath(r), MaxAge: maxAge,
 		HttpOnly: true, Secure: secure, SameSite: http.SameSiteStrictMode})
 }
 

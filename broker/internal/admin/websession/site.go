@@ -18,7 +18,7 @@ type Site struct {
 }
 
 // roots are the first segments of all routes. They tell a prefix such as /api from a route.
-var roots = []string{"", "api", "v1", "console", "status", "metrics", "healthz"}
+var roots = []string{"", "api", "v1", "console", "js", "status", "metrics", "healthz"}
 
 // Wrap returns a handler that applies the settings, and passes requests to next without the prefix.
 func (s Site) Wrap(next http.Handler) http.Handler {

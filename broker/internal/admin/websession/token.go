@@ -16,29 +16,30 @@ const (
 
 var encoding = base64.RawURLEncoding
 
-// seal encrypts the value of an Authorization header with a new key.
-func seal(credentials string, expires time.Time) (token, key string, err error) {
+func newKey() string {
 	secret := make([]byte, keyBytes)
 	rand.Read(secret) // never fails
-	aead, err := newAEAD(secret)
+	return encoding.EncodeToString(secret)
+}
+
+// seal encrypts credentials, such as the value of an Authorization header. It returns "" if the key
+// is invalid.
+func seal(credentials, key string, expires time.Time) string {
+	aead, err := newAEAD(key)
 	if err != nil {
-		return "", "", err
+		return ""
 	}
 	plain := append(binary.BigEndian.AppendUint64(nil, uint64(expires.Unix())), credentials...)
-	return encoding.EncodeToString(aead.Seal(nil, nil, plain, nil)), encoding.EncodeToString(secret), nil
+	return encoding.EncodeToString(aead.Seal(nil, nil, plain, nil))
 }
 
 // unseal returns the credentials in a token, or "" if the token or key is invalid or has expired.
 func unseal(token, key string, now time.Time) string {
-	secret, err := encoding.DecodeString(key)
-	if err != nil {
-		return ""
-	}
 	sealed, err := encoding.DecodeString(token)
 	if err != nil {
 		return ""
 	}
-	aead, err := newAEAD(secret)
+	aead, err := newAEAD(key)
 	if err != nil {
 		return ""
 	}
@@ -49,7 +50,11 @@ func unseal(token, key string, now time.Time) string {
 	return string(plain[expiryBytes:])
 }
 
-func newAEAD(secret []byte) (cipher.AEAD, error) {
+func newAEAD(key string) (cipher.AEAD, error) {
+	secret, err := encoding.DecodeString(key)
+	if err != nil {
+		return nil, err
+	}
 	block, err := aes.NewCipher(secret)
 	if err != nil {
 		return nil, err

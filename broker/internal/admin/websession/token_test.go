@@ -11,10 +11,8 @@ func FuzzToken(f *testing.F) {
 	f.Add("Bearer a.b.c", "not base64!")
 	f.Fuzz(func(t *testing.T, credentials, other string) {
 		now := time.Unix(1_800_000_000, 0)
-		token, key, err := seal(credentials, now.Add(time.Second))
-		if err != nil {
-			t.Fatal(err)
-		}
+		key := newKey()
+		token := seal(credentials, key, now.Add(time.Second))
 		if got := unseal(token, key, now); got != credentials {
 			t.Errorf("unsealed %q, want %q", got, credentials)
 		}

@@ -16,6 +16,7 @@ import (
 // Config configures a Verifier. server.OAuth describes the fields.
 type Config struct {
 	Issuer, JWKSURL, CAFile string
+	DiscoveryURL            string
 	IssuerAliases, KeyFiles []string
 
 	Audience, AudienceClaim string

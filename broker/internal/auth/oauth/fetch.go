@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rsa"
 	"crypto/tls"
@@ -31,6 +32,7 @@ var byteOrderMark = []byte("\uFEFF")
 // fetcher downloads the issuer's signing keys. It is not safe for concurrent use.
 type fetcher struct {
 	issuer     string
+	document   string    // the URL of the discovery document; "" derives it from issuer
 	configured string    // the URL of the keys, if discovery is off
 	discovered discovery // kept until a fetch fails
 	transport  *http.Transport
@@ -42,12 +44,18 @@ type fetcher struct {
 type discovery struct {
 	Issuer string `json:"issuer"`
 	Keys   string `json:"jwks_uri"`
+
+	Authorization string `json:"authorization_endpoint"`
+	Token         string `json:"token_endpoint"`
+	Revocation    string `json:"revocation_endpoint"`
 }
 
 func newFetcher(c Config) (*fetcher, error) {
 	first, name := c.Issuer, "issuer"
 	if c.JWKSURL != "" {
 		first, name = c.JWKSURL, "JWKS URL"
+	} else if c.DiscoveryURL != "" {
+		first, name = c.DiscoveryURL, "discovery URL"
 	}
 	if err := CheckURL(first); err != nil {
 		return nil, fmt.Errorf("the OAuth %s %w", name, err)
@@ -63,7 +71,8 @@ func newFetcher(c Config) (*fetcher, error) {
 		MaxResponseHeaderBytes: maxHeaderBytes,
 	}
 	guard := guardedTransport{next: transport, httpsOnly: strings.HasPrefix(strings.ToLower(first), "https:")}
-	return &fetcher{issuer: c.Issuer, configured: c.JWKSURL, transport: transport, client: &http.Client{Transport: guard}}, nil
+	return &fetcher{issuer: c.Issuer, document: c.DiscoveryURL, configured: c.JWKSURL, transport: transport,
+		client: &http.Client{Transport: guard}}, nil
 }
 
 // ReadRoots returns the certificates in a PEM file, or nil, which selects the system's roots, if
@@ -112,7 +121,7 @@ func (f *fetcher) discover(ctx context.Context) (d discovery, _ error) {
 	if err != nil {
 		return d, err
 	}
-	body, err := f.download(ctx, issuer.JoinPath(".well-known/openid-configuration").String())
+	body, err := f.download(ctx, cmp.Or(f.document, issuer.JoinPath(".well-known/openid-configuration").String()))
 	if err == nil && (json.Unmarshal(body, &d) != nil || d.Keys == "") {
 		err = errors.New("the response is not a JSON object with jwks_uri; check --oauth-issuer, or set --oauth-jwks-url")
 	}

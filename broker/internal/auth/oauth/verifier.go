@@ -72,7 +72,7 @@ func New(c Config) (*Verifier, error) {
 	}
 	v.keys.fetch = f.fetch
 	if c.Files != nil {
-		v.keys.restore(&savedKeys{files: c.Files, dir: c.Dir, source: cmp.Or(c.JWKSURL, c.Issuer)})
+		v.keys.restore(&savedKeys{files: c.Files, dir: c.Dir, source: cmp.Or(c.JWKSURL, c.DiscoveryURL, c.Issuer)})
 	}
 	return v, nil
 }

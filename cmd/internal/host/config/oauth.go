@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 	"strings"
@@ -27,6 +28,9 @@ type OAuth struct {
 	OAuthScopeAliases   []string `name:"oauth-scope-aliases" env:"WARREN_OAUTH_SCOPE_ALIASES" sep:"," commas:"" placeholder:"NAME=SCOPES" group:"OAuth" help:"Comma-separated aliases for token scopes, each as NAME=SCOPES. A token with the scope or role NAME also gets the space-separated SCOPES, which begin with --oauth-scope-prefix."`
 	OAuthResourceType   string   `name:"oauth-resource-type" env:"WARREN_OAUTH_RESOURCE_TYPE" placeholder:"TYPE" group:"OAuth" help:"Grant the permissions in a token's authorization_details of this type (rich authorization requests)."`
 	OAuthPermissions    string   `name:"oauth-permissions" env:"WARREN_OAUTH_PERMISSIONS" values:"scopes,stored" placeholder:"SOURCE" group:"OAuth" help:"Where a token's permissions come from: scopes (the token's own; the default) or stored (those of the Warren user that the token names)."`
+	OAuthDiscoveryURL   string   `name:"oauth-discovery-url" env:"WARREN_OAUTH_DISCOVERY_URL" placeholder:"URL" group:"OAuth" help:"URL of the token issuer's discovery document. The default is --oauth-issuer followed by /.well-known/openid-configuration."`
+
+	OAuthClient `embed:""`
 }
 
 // tokenSettings returns the settings without surrounding white space.
@@ -38,6 +42,7 @@ func (o *OAuth) tokenSettings() server.OAuth {
 		IssuerAliases: trimEach(o.OAuthIssuerAliases), KeyFiles: trimEach(o.OAuthKeys),
 		OtherAudiences: trimEach(o.OAuthOtherAudiences), AudienceClaim: strings.TrimSpace(o.OAuthAudienceClaim),
 		ResourceType: strings.TrimSpace(o.OAuthResourceType), StoredPermissions: o.OAuthPermissions == "stored",
+		DiscoveryURL: strings.TrimSpace(o.OAuthDiscoveryURL), Client: o.clientSettings(),
 	}
 	for _, alias := range o.OAuthScopeAliases {
 		if settings.ScopeAliases == nil {
@@ -69,6 +74,8 @@ func (s *Serve) checkOAuth(c *check) {
 	if !slices.Contains([]string{"", "scopes", "stored"}, s.OAuthPermissions) {
 		c.add("oauth-permissions", "%q must be one of scopes, stored", s.OAuthPermissions)
 	}
+	c.oneOf("oauth-console-passwords", cmp.Or(s.OAuthConsolePasswords, "allow"), "allow", "refuse")
+	s.readClientSecret(c)
 	o := s.tokenSettings()
 	if o.Issuer == "" && len(o.KeyFiles) == 0 {
 		if o.ScopePrefix != nil && *o.ScopePrefix == "" {
@@ -80,6 +87,7 @@ func (s *Serve) checkOAuth(c *check) {
 		return
 	}
 	checkKeySource(c, o)
+	s.checkClient(c, o)
 	if o.Audience == "" {
 		c.add("oauth-audience", "is required with the other OAuth settings; give the name that the tokens have for this cluster")
 	}

@@ -15,8 +15,8 @@ import (
 
 var (
 	plainName          = regexp.MustCompile(`^[\w.-]*`)
-	passwordAssignment = regexp.MustCompile(`(?i)(default|bind)[-_]pas+word\s*[=:]`)
-	passwordMention    = regexp.MustCompile(`(?i)pas+w`)
+	passwordAssignment = regexp.MustCompile(`(?i)((default|bind)[-_]pas+word|oauth[-_]client[-_]secret)\s*[=:]`)
+	passwordMention    = regexp.MustCompile(`(?i)pas+w|client-secret`)
 	strayArgument      = regexp.MustCompile(`(?s)^(?:unexpected argument|unknown flag) (.*?)(, did you mean .*)?$`)
 )
 

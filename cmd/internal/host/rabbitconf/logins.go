@@ -21,9 +21,9 @@ func loginRules() []rule {
 		{"auth_backends.* auth_cache.cached_backend*", "`internal`, and optionally `ldap`, `oauth2` and `cache`", nil},
 		{"password_hashing_module", "Not needed: Warren checks all of RabbitMQ's hashes, and stores new passwords with Argon2", nil},
 		{"prometheus.authentication.enabled", "`--status-access`", nil},
-		only("management.disable_basic_auth management.oauth_enabled management.restrictions.operator_policy_changes.disabled",
+		only("management.disable_basic_auth management.restrictions.operator_policy_changes.disabled",
 			"false", "control access to the console with user tags"),
-		refused("management.oauth_* management.login_session_timeout", "remove the line, and use the console's own login"),
+		refused("management.login_session_timeout", "remove the line, and use the console's own login"),
 		refused("credential_validator.*", "check passwords where users are created"),
 		refused("auth_http.* http_dispatch.* trust_store.*", "use stored users, LDAP, OAuth 2 or a client CA"),
 	}

@@ -114,6 +114,9 @@ func normalKey(key string) string {
 			return prefix + key[len(prefix):]
 		}
 	}
+	if group, name, ok := strings.Cut(key, "_endpoint_params."); ok {
+		return strings.ToLower(group) + "_endpoint_params." + name
+	}
 	return strings.ToLower(key)
 }
 

@@ -92,6 +92,7 @@ func (c *Config) Translate(target Target, plugins []string, memory uint64) Trans
 	}
 	t.tls()
 	t.logins()
+	t.consoleLogin(backends.oauth)
 	t.confineGuest()
 	t.timestamps(plugins)
 	t.defaultUser()

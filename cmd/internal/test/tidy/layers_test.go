@@ -31,7 +31,7 @@ var layers = []layer{
 	{"broker", ""},
 	{"broker/internal/leader", "x/sync"},
 	{"broker/internal/internode", "vmihailenco/msgpack"},
-	{"broker/internal/auth", "go-jose/go-jose go-ldap/ldap x/crypto x/sync x/text"},
+	{"broker/internal/auth", "go-jose/go-jose go-ldap/ldap x/crypto x/oauth2 x/sync x/text"},
 	{"broker/internal/stats", ""},
 	{"broker/internal/limit", ""},
 	{"broker/internal/socket", "coder/websocket pires/go-proxyproto x/text"},

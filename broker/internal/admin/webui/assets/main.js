@@ -4,12 +4,14 @@
 import { ApiError, RETRY_MS, SESSION_KEY, apiEvents, isTemporary, retrying } from './lib/api.js';
 import { forgetCharts } from './lib/chart-memory.js';
 import { h, replace, update } from './lib/dom.js';
+import { errorText } from './lib/format.js';
 import { Page } from './lib/page.js';
-import { currentSession, hasRole, logOut } from './lib/session.js';
+import { dropRenewal, finishLogin, isRenewalDue, keepRenewing } from './lib/provider.js';
+import { currentSession, hasRole, keepToken, logOut } from './lib/session.js';
 import { findRoute } from './routes.js';
 import { createShell, handleShortcut } from './shell.js';
 import { closeDialogs } from './ui/dialog.js';
-import { heading } from './ui/layout.js';
+import { button, heading, notice } from './ui/layout.js';
 import { emptyState, errorState, loadingState } from './ui/states.js';
 import { applyTheme } from './ui/theme.js';
 import { loginView } from './views/login.js';
@@ -23,34 +25,52 @@ let shell;
 /** @type {Page | undefined} */
 let page;
 let lastSync = 0;
+/** Why the login at the identity provider has failed, until the login form shows it. */
+let loginFailure = '';
 
 /** Asks the node for the session, and rebuilds the screen if the user or its tags have changed. */
 async function syncSession() {
   const sync = ++lastSync;
   const before = session;
+  const token = localStorage.getItem(SESSION_KEY);
   try {
     const latest = await currentSession();
     if (sync !== lastSync) return;
+    // The answer may be about a token that has just been renewed.
+    if (!latest.user && token !== localStorage.getItem(SESSION_KEY)) return void syncSession();
     session = latest;
   } catch (error) {
     if (!before) root.replaceChildren(h('main', {}, errorState(error, syncSession, 'status')));
     if (!before && isTemporary(error) && sync === lastSync) setTimeout(syncSession, RETRY_MS);
     return;
   }
-  if (before && JSON.stringify(before.user) === JSON.stringify(session.user)) return;
-  const expired = !session.user && localStorage.getItem(SESSION_KEY) !== null;
-  if (expired) localStorage.removeItem(SESSION_KEY);
-  showSession(session, expired);
+  const expired = !session.user && token !== null;
+  if (expired && !isRenewalDue()) {
+    dropRenewal();
+    localStorage.removeItem(SESSION_KEY);
+  } else if (before && JSON.stringify(before.user) === JSON.stringify(session.user)) return;
+  showSession(session, loginNotice(expired));
+}
+
+/** @param {boolean} expired whether the user was logged in until now */
+function loginNotice(expired) {
+  const failure = loginFailure;
+  loginFailure = '';
+  if (failure) return notice('danger', failure);
+  if (!expired) return null;
+  if (!isRenewalDue()) return notice('info', 'Your session has ended. Log in again.');
+  const text = 'Your session continues when the identity provider has renewed it. ';
+  return notice('info', text, button('Log out', endSession));
 }
 
 /**
  * @param {Session} current
- * @param {boolean} expired
+ * @param {Child} message for the login form
  */
-function showSession(current, expired) {
+function showSession(current, message) {
   const { user } = current;
   shell = user ? createShell({ ...current, user }, endSession) : undefined;
-  root.replaceChildren(shell?.element ?? loginView(current, expired, syncSession));
+  root.replaceChildren(shell?.element ?? loginView(current, message, syncSession));
   if (!user) {
     document.title = 'Log in – Warren';
     root.querySelector('input')?.focus();
@@ -67,7 +87,7 @@ async function endSession() {
 /** Shows the login form, even if the node is down. */
 function forgetUser() {
   lastSync++;
-  if (session) showSession((session = { ...session, user: null }), false);
+  if (session) showSession((session = { ...session, user: null }), null);
 }
 
 async function showView() {
@@ -142,5 +162,7 @@ addEventListener('storage', ({ key, newValue }) => {
   else if (newValue === null) forgetUser();
   else void syncSession();
 });
-apiEvents.addEventListener('unauthorized', syncSession);
+await finishLogin(keepToken).catch((error) => (loginFailure = errorText(error)));
+apiEvents.addEventListener('session', syncSession);
+keepRenewing();
 void syncSession();

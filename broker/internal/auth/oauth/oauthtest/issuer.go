@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"sync"
@@ -37,6 +38,10 @@ type Issuer struct {
 	keys    []jose.JSONWebKey // the private halves of the published keys; the last one signs
 	down    bool
 	fetches int
+
+	client   Client
+	logins   map[string]login // by code or refresh token
+	requests []url.Values
 }
 
 // New starts an issuer that serves plain HTTP.
@@ -61,7 +66,7 @@ func start(t testing.TB, listen func(*httptest.Server)) *Issuer {
 	return i
 }
 
-// ServeHTTP serves the discovery document and the keys.
+// ServeHTTP serves the discovery document, the keys and the endpoints for a client.
 func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -70,7 +75,10 @@ func (i *Issuer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case i.down:
 		http.Error(w, "the issuer is down", http.StatusServiceUnavailable)
 	case r.URL.Path == "/.well-known/openid-configuration":
-		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": i.URL, "jwks_uri": i.JWKSURL})
+		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": i.URL, "jwks_uri": i.JWKSURL,
+			"authorization_endpoint": i.URL + "/authorize", "token_endpoint": i.URL + "/token", "revocation_endpoint": i.URL + "/revoke"})
+	case r.URL.Path == "/token" || r.URL.Path == "/revoke":
+		i.serveClient(w, r)
 	case r.URL.Path == "/keys":
 		i.fetches++
 		var set jose.JSONWebKeySet

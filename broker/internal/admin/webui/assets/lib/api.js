@@ -14,8 +14,15 @@ export const SESSION_KEY = `warren.session:${BASE_PATH}`;
 const READ_TIMEOUT_MS = 20_000;
 export const RETRY_MS = 2000;
 
-/** Dispatches "unauthorized" after a response with status 401. */
+/** Dispatches "session" if the session may have changed, as after a response with status 401. */
 export const apiEvents = new EventTarget();
+
+let prepare = async () => {};
+
+/** @param {() => Promise<void>} wait runs before each request, except those that log in or out */
+export function prepareRequests(wait) {
+  prepare = wait;
+}
 
 export class ApiError extends Error {
   /**
@@ -78,6 +85,7 @@ export async function request(method, target, { query, body, headers, signal, sl
       'A browser cannot address the names "." and "..". Use the warren command.',
     );
   }
+  if (method === 'GET' || !target.startsWith('v1/session')) await prepare();
   const limits = [signal, method === 'GET' && !slow && AbortSignal.timeout(READ_TIMEOUT_MS)];
   const response = await fetch(withQuery(target, query), {
     method,
@@ -91,7 +99,7 @@ export async function request(method, target, { query, body, headers, signal, sl
     signal: AbortSignal.any(limits.filter((limit) => limit instanceof AbortSignal)),
   }).catch(() => failUnanswered(method));
   if (response.ok) return response;
-  if (response.status === 401) apiEvents.dispatchEvent(new Event('unauthorized'));
+  if (response.status === 401) apiEvents.dispatchEvent(new Event('session'));
   throw new ApiError(response.status, await reason(response));
 }
 

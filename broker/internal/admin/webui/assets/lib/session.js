@@ -1,5 +1,6 @@
 /** @import { Rights, Role, Session, User } from './types.js' */
 import { BASE_PATH, SESSION_KEY, del, get, post } from './api.js';
+import { dropRenewal } from './provider.js';
 import { path } from './url.js';
 
 const SESSION_PATH = 'v1/session';
@@ -27,7 +28,15 @@ export async function logIn(user, secret) {
   };
   /** @type {{token: string}} */
   const { token } = await post(SESSION_PATH, undefined, { headers, query: COOKIE_SCOPE });
-  // A token is stored only if it works. One that is too large for a header would fail every request.
+  await keepToken(token);
+}
+
+/**
+ * Stores a token only if it works. One that is too large for a header would fail every request.
+ * @param {string} token
+ */
+export async function keepToken(token) {
+  dropRenewal();
   /** @type {Session} */
   const session = await get(SESSION_PATH, { headers: { 'Warren-Session': token } });
   if (!session.user) throw new Error('The console needs a cookie to log you in.');
@@ -36,9 +45,12 @@ export async function logIn(user, secret) {
 
 /** Ends the session in all tabs. Dropping the token suffices if the node is down. */
 export async function logOut() {
+  const headers = { 'Warren-Session': localStorage.getItem(SESSION_KEY) ?? 'none' };
+  const renewal = dropRenewal(true);
+  const body = renewal ? { renewal } : undefined;
   localStorage.removeItem(SESSION_KEY);
   const signal = AbortSignal.timeout(LOGOUT_TIMEOUT_MS);
-  await del(SESSION_PATH, { query: COOKIE_SCOPE, signal }).catch(() => {});
+  await del(SESSION_PATH, { query: COOKIE_SCOPE, headers, body, signal }).catch(() => {});
 }
 
 /**

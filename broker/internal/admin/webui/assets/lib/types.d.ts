@@ -34,6 +34,8 @@ export interface Session {
   status_access: boolean;
   node_id: string;
   version: string;
+  /** Present if users can log in at an identity provider. */
+  oauth?: 'offered' | 'required';
 }
 
 /** The user's permissions on one queue or exchange. */

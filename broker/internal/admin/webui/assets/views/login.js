@@ -1,17 +1,18 @@
-/** @import { Session } from '../lib/types.js' */
+/** @import { Child, Session } from '../lib/types.js' */
 import { h, update } from '../lib/dom.js';
 import { errorText } from '../lib/format.js';
+import { startLogin } from '../lib/provider.js';
 import { logIn } from '../lib/session.js';
 import { logo } from '../shell.js';
 import { textField } from '../ui/fields.js';
-import { notice } from '../ui/layout.js';
+import { button, notice } from '../ui/layout.js';
 
 /**
  * @param {Session} session
- * @param {boolean} expired whether the user was logged in until now
+ * @param {Child} message says why the user must log in
  * @param {() => void} onLogIn
  */
-export function loginView(session, expired, onLogIn) {
+export function loginView(session, message, onLogIn) {
   const user = textField('User name', { autocomplete: 'username' });
   const password = textField('Password', {
     type: 'password',
@@ -19,11 +20,7 @@ export function loginView(session, expired, onLogIn) {
     required: true,
     hint: 'An OAuth 2 token works here too.',
   });
-  const problem = h(
-    'div',
-    { class: 'live-status' },
-    expired && notice('info', 'Your session has ended. Log in again.'),
-  );
+  const problem = h('div', { class: 'live-status' }, message);
 
   /** @param {SubmitEvent} event */
   const onsubmit = async (event) => {
@@ -38,6 +35,12 @@ export function loginView(session, expired, onLogIn) {
     }
   };
 
+  const useProvider = () => {
+    update(problem);
+    startLogin().catch((error) => update(problem, notice('danger', errorText(error))));
+  };
+  const passwords = session.oauth !== 'required';
+
   return h(
     'main',
     { class: 'login stack' },
@@ -45,10 +48,11 @@ export function loginView(session, expired, onLogIn) {
       'form',
       { class: 'card stack', onsubmit },
       h('h1', {}, logo(), 'Warren'),
-      user.element,
-      password.element,
+      session.oauth && button('Log in with single sign-on', useProvider, { kind: 'primary' }),
+      passwords && [user.element, password.element],
       problem,
-      h('button', { type: 'submit', class: 'primary' }, 'Log in'),
+      passwords &&
+        h('button', { type: 'submit', class: session.oauth ? undefined : 'primary' }, 'Log in'),
     ),
     session.status_access &&
       h('a', { href: 'status' }, 'See the cluster’s status without logging in'),
