@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/broker/internal/limit/spool"
@@ -92,7 +93,7 @@ func (s *Server) identify(socket net.Conn) (net.Conn, preface.Protocol) {
 	case err != nil:
 		return nil, protocol
 	case protocol != preface.AMQP10 && protocol != preface.WebSocket:
-	case !frontend.AwaitLevel(s.context, s.config.FeatureLevel, fsm.LevelAMQP10):
+	case !auth.AwaitLevel(s.context, s.config.FeatureLevel, fsm.LevelAMQP10):
 		refusal.AMQPAfterHeader(s.context, socket, protocol, amqp091.ConnectionForced, refusal.NotUpgraded)
 		return nil, protocol
 	case protocol == preface.WebSocket:

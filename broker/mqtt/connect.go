@@ -63,7 +63,7 @@ func (n *connection) connect(p *mqtt.Packet) error {
 	}
 	n.channel.EnableConfirms()
 	n.channel.Qos(uint32(n.out.window), true)
-	upgraded := frontend.AwaitLevel(n.Context(), n.server.config.FeatureLevel, fsm.LevelMQTT)
+	upgraded := auth.AwaitLevel(n.Context(), n.server.config.FeatureLevel, fsm.LevelMQTT)
 	state, err := n.channel.ChangeMQTT(n.Context(), frontend.MQTTCommand{Connect: command})
 	if err != nil && !upgraded {
 		return mqtt.Errorf(mqtt.ServerUnavailable, "MQTT is served once every node is upgraded: %v", err)

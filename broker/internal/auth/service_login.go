@@ -42,20 +42,20 @@ func (a *Authenticator) askService(ctx context.Context, l Login, attempt throttl
 	question := webservice.Attempt{Name: strings.Clone(l.User), Password: strings.Clone(l.Secret), Vhost: l.Vhost,
 		ClientID: l.ClientID, Patience: patienceOf(l), Mismatch: func() { a.throttle.Failed(attempt) },
 		Admit: func() bool { return a.admit(attempt) == nil }}
-	// A node that lags may not know a stored user yet, or the feature level.
+	// A node that lags may not know a stored user yet.
 	if !a.service.Remembers(question) && errors.Is(a.catchUp(ctx), ErrOutdated) {
 		return nil, explain(Unavailable, noLeader)
 	}
 	if !a.usesService(l) {
 		return nil, nil
 	}
-	if a.directory.state.FeatureLevel() < levelService {
+	waiting, end := a.providerWaits.begin(ctx)
+	defer end()
+	if !AwaitLevel(waiting, a.directory.state.FeatureLevel, levelService) {
 		return nil, explain(Unavailable, fmt.Sprintf("HTTP authentication needs feature level %d: upgrade every node "+
 			"and unset --max-feature-level", levelService))
 	}
-	waiting, end := a.providerWaits.begin(ctx)
 	tags, err := a.service.Login(waiting, question)
-	end()
 	switch {
 	case errors.Is(err, webservice.ErrDenied):
 		return nil, refuse(err.Error())

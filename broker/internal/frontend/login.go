@@ -2,30 +2,12 @@ package frontend
 
 import (
 	"cmp"
-	"context"
 	"strings"
-	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/fsm"
 )
-
-// A node that has just started may take a moment to apply the cluster's feature level.
-const (
-	levelTimeout = 3 * time.Second
-	levelPoll    = 20 * time.Millisecond
-)
-
-// AwaitLevel reports whether the current feature level reaches want shortly, and before ctx ends.
-func AwaitLevel(ctx context.Context, current func() uint16, want uint16) bool {
-	for start := time.Now(); current() < want; time.Sleep(levelPoll) {
-		if time.Since(start) > levelTimeout || ctx.Err() != nil {
-			return false
-		}
-	}
-	return true
-}
 
 // Defaults are the login and the vhost of clients that name none. Empty fields select guest and "/".
 type Defaults struct {

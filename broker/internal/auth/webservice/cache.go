@@ -1,11 +1,11 @@
 package webservice
 
 import (
+	"bytes"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
-	"hash"
 	"hash/maphash"
 	"sync"
 	"time"
@@ -14,19 +14,18 @@ import (
 const (
 	maxCached      = 131072 // answers
 	evictionSample = 32
+	maxKeyBytes    = 256
+	hashedKey      = 0xff // begins a key in place of its subject
 )
-
-// key identifies a question without revealing its password.
-type key [sha256.Size]byte
 
 // cache holds answers until they expire. Safe for concurrent use.
 type cache struct {
-	began   time.Time
-	seed    maphash.Seed
-	hashers sync.Pool // of *hasher
+	began  time.Time
+	seed   maphash.Seed
+	secret []byte
 
 	mu      sync.RWMutex
-	entries map[key]entry
+	entries map[string]entry
 	owned   map[uint64]int // the number of entries, by owner
 }
 
@@ -36,48 +35,42 @@ type entry struct {
 	expires time.Duration // since began
 }
 
-type hasher struct {
-	mac    hash.Hash
-	buffer []byte
-}
-
 func newCache() *cache {
-	secret := []byte(rand.Text())
-	c := &cache{began: time.Now(), seed: maphash.MakeSeed(), entries: map[key]entry{}, owned: map[uint64]int{}}
-	c.hashers.New = func() any { return &hasher{mac: hmac.New(sha256.New, secret)} }
-	return c
+	return &cache{began: time.Now(), seed: maphash.MakeSeed(), secret: []byte(rand.Text()),
+		entries: map[string]entry{}, owned: map[uint64]int{}}
 }
 
-// keyOf returns the key for alternating names and values. The subject and the number of fields
-// determine the names.
-func (c *cache) keyOf(s subject, fields []string) key {
-	h := c.hashers.Get().(*hasher)
-	defer c.hashers.Put(h)
-	h.buffer = append(h.buffer[:0], byte(s))
+// keyOf appends to an empty buffer the key for alternating names and values. The subject and the number
+// of fields determine the names. A short question about a permission is its own key, because each
+// publish looks some up. An HMAC hides passwords, and bounds the size of the others.
+func (c *cache) keyOf(buffer []byte, s subject, fields []string) []byte {
+	buffer = append(buffer, byte(s))
 	for i := 1; i < len(fields); i += 2 {
-		h.buffer = append(binary.AppendUvarint(h.buffer, uint64(len(fields[i]))), fields[i]...)
+		buffer = append(binary.AppendUvarint(buffer, uint64(len(fields[i]))), fields[i]...)
 	}
-	h.mac.Reset()
-	h.mac.Write(h.buffer)
-	clear(h.buffer)
-	h.buffer = h.mac.Sum(h.buffer[:0])
-	return key(h.buffer)
+	if len(buffer) <= maxKeyBytes && (s == aboutResource || s == aboutTopic) {
+		return buffer
+	}
+	mac := hmac.New(sha256.New, c.secret)
+	mac.Write(bytes.Clone(buffer)) // the copy lets buffer stay on the stack
+	return append(append(buffer[:0], hashedKey), mac.Sum(nil)...)
 }
 
-func (c *cache) get(k key) (a answer, ok bool) {
+func (c *cache) get(key []byte) (a answer, ok bool) {
 	c.mu.RLock()
-	e := c.entries[k]
+	e := c.entries[string(key)]
 	c.mu.RUnlock()
 	return e.answer, time.Since(c.began) < e.expires
 }
 
 // put adds an answer, which counts towards the share of a user.
-func (c *cache) put(k key, user string, a answer, lifetime time.Duration) {
+func (c *cache) put(key []byte, user string, a answer, lifetime time.Duration) {
 	if lifetime <= 0 {
 		return
 	}
 	now := time.Since(c.began)
 	e := entry{a, maphash.String(c.seed, user), now + lifetime}
+	k := string(key)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.remove(k)
@@ -90,7 +83,7 @@ func (c *cache) put(k key, user string, a answer, lifetime time.Duration) {
 
 // victim selects from a random sample an expired entry, or else one of the user with the most. The
 // caller holds mu.
-func (c *cache) victim(now time.Duration) (victim key) {
+func (c *cache) victim(now time.Duration) (victim string) {
 	seen, most := 0, 0
 	for k, e := range c.entries {
 		if e.expires <= now {
@@ -107,7 +100,7 @@ func (c *cache) victim(now time.Duration) (victim key) {
 }
 
 // remove deletes an entry, if it exists. The caller holds mu.
-func (c *cache) remove(k key) {
+func (c *cache) remove(k string) {
 	e, ok := c.entries[k]
 	if !ok {
 		return

@@ -50,8 +50,8 @@ type Client struct {
 	logins, requests      chan struct{}   // semaphores
 
 	mu            sync.Mutex
-	pending       map[key]*request // the shared ones; guarded by mu
-	waitingLogins int              // guarded by mu
+	pending       map[string]*request // the shared ones; guarded by mu
+	waitingLogins int                 // guarded by mu
 
 	background sync.WaitGroup
 	open       context.Context // ends at Close
@@ -66,7 +66,7 @@ type Client struct {
 // connection, and their retries can use its answer.
 type request struct {
 	subject  subject
-	key      key
+	key      []byte
 	user     string
 	form     string
 	password string
@@ -91,7 +91,7 @@ func New(config Config, dial DialFunc, log *slog.Logger) (*Client, error) {
 		return nil, err
 	}
 	config.Timeout = cmp.Or(config.Timeout, defaultTimeout)
-	c := &Client{config: config, cache: newCache(), log: log, pending: map[key]*request{},
+	c := &Client{config: config, cache: newCache(), log: log, pending: map[string]*request{},
 		loginTurns: fairshare.Turns{PerKey: maxPerUser}, userTurns: fairshare.Turns{PerKey: maxPerUser},
 		logins: make(chan struct{}, maxRequests/2), requests: make(chan struct{}, maxRequests)}
 	c.open, c.cancel = context.WithCancel(context.Background())
@@ -147,7 +147,7 @@ func (c *Client) start(r *request) (*request, error) {
 	defer c.mu.Unlock()
 	r.done = make(chan struct{})
 	if r.shared {
-		if other := c.pending[r.key]; other != nil {
+		if other := c.pending[string(r.key)]; other != nil {
 			return other, nil
 		}
 		if a, ok := c.cache.get(r.key); ok {
@@ -165,7 +165,7 @@ func (c *Client) start(r *request) (*request, error) {
 		c.waitingLogins++
 	}
 	if r.shared {
-		c.pending[r.key] = r
+		c.pending[string(r.key)] = r
 	}
 	c.background.Go(func() { c.run(r) })
 	return r, nil
@@ -183,7 +183,7 @@ func (c *Client) run(r *request) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if r.shared {
-		delete(c.pending, r.key)
+		delete(c.pending, string(r.key))
 	}
 	if r.subject == aboutUser {
 		c.waitingLogins--

@@ -47,7 +47,7 @@ func validName(name string) bool {
 
 // Remembers reports whether Login would probably make no request.
 func (c *Client) Remembers(a Attempt) bool {
-	_, ok := c.cache.get(c.cache.keyOf(aboutUser, a.fields(a.Password)))
+	_, ok := c.cache.get(c.cache.keyOf(nil, aboutUser, a.fields(a.Password)))
 	return ok
 }
 
@@ -57,13 +57,13 @@ func (c *Client) Login(ctx context.Context, a Attempt) (tags string, err error) 
 		return "", fmt.Errorf("%w: the name is empty, too long or has a control character, or the password is too long", ErrDenied)
 	}
 	fields := a.fields(a.Password)
-	r := &request{subject: aboutUser, key: c.cache.keyOf(aboutUser, fields), user: a.Name, password: a.Password,
+	r := &request{subject: aboutUser, key: c.cache.keyOf(nil, aboutUser, fields), user: a.Name, password: a.Password,
 		shared: c.config.CacheTime > 0 || a.Patience > 0, admit: a.Admit}
 	if known, ok := c.cache.get(r.key); ok && r.shared {
 		return known.tags, known.denial
 	}
 	r.form = encodeForm(fields)
-	anyPassword := c.cache.keyOf(subjects, a.fields("")) // is cached while any password is
+	anyPassword := c.cache.keyOf(nil, subjects, a.fields("")) // marks that some password is cached
 	r.keep = func(result answer) {
 		lifetime := c.config.CacheTime
 		if r.shared && r.abandoned.Load() && lifetime == 0 {

@@ -1,6 +1,7 @@
 package webservice
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -133,14 +134,14 @@ func (c *Client) ask(ctx context.Context, u *User, s subject, fields []string) e
 	if c == nil {
 		return errNotConfigured
 	}
-	k := c.cache.keyOf(s, fields)
-	if known, ok := c.cache.get(k); ok {
+	key := c.cache.keyOf(make([]byte, 0, maxKeyBytes), s, fields)
+	if known, ok := c.cache.get(key); ok {
 		return known.denial
 	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	r := &request{subject: s, key: k, user: u.Name, form: encodeForm(fields), shared: true}
+	r := &request{subject: s, key: bytes.Clone(key), user: u.Name, form: encodeForm(fields), shared: true}
 	r.keep = func(a answer) {
 		lifetime := cmp.Or(c.config.CacheTime, shortCacheTime)
 		if a.denial != nil {

@@ -33,7 +33,9 @@ func FuzzParseAnswer(f *testing.F) {
 
 func TestFloodEvictsItsOwnAnswers(t *testing.T) {
 	c := newCache()
-	keyOf := func(user string, i int) key { return c.keyOf(aboutTopic, []string{"", user, "", fmt.Sprint(i)}) }
+	keyOf := func(user string, i int) []byte {
+		return c.keyOf(nil, aboutTopic, []string{"", user, "", fmt.Sprint(i)})
+	}
 	for i := range 1000 {
 		c.put(keyOf("quiet", i), fmt.Sprint("quiet", i/10), answer{}, time.Hour)
 	}
@@ -46,6 +48,19 @@ func TestFloodEvictsItsOwnAnswers(t *testing.T) {
 	for i := range 1000 {
 		if _, ok := c.get(keyOf("quiet", i)); !ok {
 			t.Fatalf("answer %d of the other users was evicted", i)
+		}
+	}
+}
+
+func TestKeysAreShortDistinctAndHidePasswords(t *testing.T) {
+	c, long, seen := newCache(), strings.Repeat("x", 1000), map[string]bool{}
+	for s := range subjects + 1 {
+		for _, values := range [][2]string{{"ab", "c"}, {"a", "bc"}, {"abc", ""}, {long, "a"}, {long, "b"}, {"a", "password"}} {
+			key := string(c.keyOf(nil, s, []string{"", values[0], "", values[1]}))
+			if seen[key] || len(key) > maxKeyBytes || s == aboutUser && strings.Contains(key, "password") {
+				t.Errorf("subject %d with %.10q has the key %q", s, values, key)
+			}
+			seen[key] = true
 		}
 	}
 }

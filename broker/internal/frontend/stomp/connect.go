@@ -59,7 +59,7 @@ func (n *connection) connect(f *frame.Frame) error {
 	default:
 		return fatal("Bad CONNECT", "%v", refused)
 	}
-	if !frontend.AwaitLevel(n.Context(), n.server.config.FeatureLevel, fsm.LevelSTOMP) {
+	if !auth.AwaitLevel(n.Context(), n.server.config.FeatureLevel, fsm.LevelSTOMP) {
 		return fatal("Bad CONNECT", "STOMP is served once every node is upgraded and --max-feature-level is unset.")
 	}
 	if err := n.open(id, broker.Client{Mechanism: login.Mechanism, Heartbeat: receive}, f.Get("host")); err != nil {

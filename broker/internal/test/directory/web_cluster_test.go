@@ -418,6 +418,30 @@ func TestServiceWaitsForTheFeatureLevel(t *testing.T) {
 	}, func(c *server.Config) { c.Cluster.MaxFeatureLevel = new(uint16(26)) })
 }
 
+func TestNewClusterAdmitsServiceUsersAtOnce(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			c := nodetest.Start(t, size, webtest.NewAuthService(t, cached, decideByName).Configure)
+			if _, err := c.Leader().Broker().Authenticate(t.Context(), auth.Login{User: "ann", Secret: password}); err != nil {
+				t.Errorf("%d nodes: %v", size, err)
+			}
+		})
+	}
+}
+
+func TestProfilesNeedTheAdministratorTagFromTheService(t *testing.T) {
+	withWebSite(t, cached, func(t *testing.T, s *webSite) {
+		s.service.Decide(func(q webtest.Question) string { return "allow " + q.Get("username") })
+		s.service.Hang(func(q webtest.Question) bool { return q.Get("username") == "slow" })
+		for _, n := range s.Others(s.follower) {
+			n.Kill()
+		}
+		for user, status := range map[string]int{"administrator": 200, "monitoring": 403, "slow": 503} {
+			s.web.Login(user, password).Expect("GET", "/debug/pprof/", "", status, "")
+		}
+	})
+}
+
 func TestNodeWithoutTheSettingsAdmitsNoServiceUser(t *testing.T) {
 	withWebSite(t, cached, func(t *testing.T, s *webSite) {
 		s.follower.Config.Broker.Tokens = nil
