@@ -218,7 +218,8 @@ func (t *target) explain(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, context.DeadlineExceeded) && strings.Contains(lastDialError(err), "LDAP directory is unavailable"):
+	case errors.Is(err, context.DeadlineExceeded) && (strings.Contains(lastDialError(err), "LDAP directory is unavailable") ||
+		strings.Contains(lastDialError(err), "authentication service is unavailable")):
 		return fmt.Errorf("could not log in within %v%s", t.Timeout, lastDialError(err))
 	case errors.Is(err, context.DeadlineExceeded) && strings.Contains(lastDialError(err), "cannot be reached from here"):
 		return fmt.Errorf("%w was found within %v through %s%s; if the leader is running, give --servers an address "+

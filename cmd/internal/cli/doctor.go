@@ -107,6 +107,7 @@ func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, re
 	results, settings := doctor.Settings(problems, warnings), d.Config(nil, "")
 	if len(problems) == 0 {
 		results = append(results, doctor.LDAP(ctx, settings.LDAP)...) // has its own timeout
+		results = append(results, doctor.HTTPAuth(ctx, settings.HTTPAuth)...)
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()

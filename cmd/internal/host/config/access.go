@@ -15,8 +15,8 @@ const guestPassword = "guest"
 // Access holds the settings for logins, and for access without one.
 type Access struct {
 	DefaultPasswordFile string `env:"WARREN_DEFAULT_PASSWORD_FILE" placeholder:"FILE" group:"Clients" help:"File that holds the default user's password, in place of --default-password. It is read at startup."`
-	Anonymous           string `env:"WARREN_ANONYMOUS" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Which hosts get full access without a login: any, loopback (this host) or none. It applies to the Go client, the command line and the /v1 routes that make changes. If unset, a new cluster whose default user was given a password uses loopback, and none once it has another user. A cluster without that password, or upgraded from a release without users, uses any."`
-	AnonymousDefault    string `env:"WARREN_ANONYMOUS_DEFAULT" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Value to use if --anonymous is unset. A systemd unit sets this to choose a default that the settings file can still override."`
+	Anonymous           string `env:"WARREN_ANONYMOUS" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Which hosts get full access without a login: any, loopback (this host) or none. It applies to the Go client, the command line and the /v1 routes that make changes. If unset, a new cluster whose default user was given a password uses loopback, and none once it has another user. A cluster without that password, or upgraded from a release without users, uses any. With --auth-http-user-url, the default is always none."`
+	AnonymousDefault    string `env:"WARREN_ANONYMOUS_DEFAULT" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Value to use if --anonymous and --auth-http-user-url are unset. A systemd unit sets this to choose a default that the settings file can still override."`
 	StatusAccess        string `env:"WARREN_STATUS_ACCESS" values:"open,login,metrics-port" default:"open" group:"Clients" help:"Who may read metrics, the status page and the cluster's state: open (anyone), login (users with the monitoring tag) or metrics-port (as login, but anyone may use --metrics-addr). Health checks are always open."`
 	EventAccess         string `env:"WARREN_EVENT_ACCESS" values:"monitoring,permitted" default:"monitoring" group:"Clients" help:"Who may bind to amq.rabbitmq.event, whose events concern all vhosts: monitoring (users with the read permission and the monitoring tag) or permitted (the read permission suffices, as in RabbitMQ)."`
 	RevokedShovels      string `env:"WARREN_REVOKED_SHOVELS" values:"warn,stop" default:"warn" group:"Clients" help:"What happens to a shovel when the user who set it is deleted or loses the access that it needs: warn (it keeps running and is reported) or stop. The leader's setting applies."`
@@ -71,7 +71,9 @@ func (c *check) passwordFile(flag, path string) string {
 
 func (s *Serve) applyAccess(config *server.Config) {
 	config.Broker.Anonymous = cmp.Or(s.Anonymous, s.AnonymousDefault)
-	if s.openSingle && cmp.Or(s.filePassword, s.DefaultPassword) == guestPassword { // the default would be any
+	if s.httpAuthSettings().Enabled() { // any other default would bypass the service
+		config.Broker.Anonymous = cmp.Or(s.Anonymous, "none")
+	} else if s.openSingle && cmp.Or(s.filePassword, s.DefaultPassword) == guestPassword { // the default would be any
 		config.Broker.Anonymous = cmp.Or(config.Broker.Anonymous, "loopback")
 	}
 	config.Broker.RefusedLogins = s.RefuseLogins

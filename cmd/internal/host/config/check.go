@@ -43,7 +43,7 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 	s.applied = true
 	for _, keyword := range []*string{&s.Timing, &s.LogStore, &s.DiskQuorum, &s.LogLevel, &s.LogFormat, &s.MQTTText,
 		&s.TLSMinVersion, &s.DefaultQueueType, &s.MQTTDots,
-		&s.MessageTimestamps, &s.MQTTUnauthorized, &s.STOMPWebSocketFrames,
+		&s.MessageTimestamps, &s.MQTTUnauthorized, &s.STOMPWebSocketFrames, &s.AuthHTTPMethod,
 		&s.ClientTLSMode, &s.TLSClientCerts, &s.TLSUserFrom, &s.OAuthPermissions, &s.LDAPStartTLS, &s.LDAPGroups} {
 		*keyword = strings.ToLower(strings.TrimSpace(*keyword))
 	}
@@ -89,6 +89,7 @@ func (s *Serve) Problems() []string {
 	s.checkDefaults(c)
 	s.checkOAuth(c)
 	s.checkLDAP(c)
+	s.checkHTTPAuth(c)
 	s.checkTracing(c)
 	s.checkNodeTLS(c)
 	s.checkClientTLS(c)

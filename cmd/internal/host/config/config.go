@@ -66,7 +66,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 		BinaryWebSocket: s.STOMPWebSocketFrames == "binary"}
 	s.applyDefaults(&config)
 	s.applyOAuth(&config)
-	config.LDAP = s.ldapSettings()
+	config.LDAP, config.HTTPAuth = s.ldapSettings(), s.httpAuthSettings()
 	config.OTLP, config.Broker.SpanRate = s.otlp(), s.TraceRate.N
 	config.HTTP, config.StrictIPv4, config.MaxAMQPConnections = s.httpSettings(), s.StrictIPv4, s.AMQPMaxConnections.N
 	s.applyNodeTLS(&config)

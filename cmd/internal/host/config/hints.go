@@ -30,7 +30,7 @@ func (s *Serve) Hints(native, amqp, amqps, http string) string {
 	if http != "" {
 		text += fmt.Sprintf("Web console:   http%s://%s/\n", secure, cmp.Or(s.AdvertiseHTTP, http))
 	}
-	if s.LoadDefinitions == "" { // definitions can replace the default user
+	if s.LoadDefinitions == "" && !s.AuthHTTPOnly { // either can replace the default user
 		text += fmt.Sprintf("Login:         %q with %s\n", s.DefaultUser, password)
 	}
 	return text + fmt.Sprintf("Commands:      export WARREN_SERVERS=%s\n", cmp.Or(s.AdvertiseNative, native))

@@ -13,7 +13,7 @@ import (
 )
 
 // secretFlag matches the flags whose value is a secret, or may be one by mistake.
-var secretFlag = regexp.MustCompile(`password|secret|token|key|otlp-(endpoint|headers)`)
+var secretFlag = regexp.MustCompile(`password|secret|token|key|otlp-(endpoint|headers)|auth-http-.*-url`)
 
 // variable returns the environment variable that sets a flag, and its value.
 func variable(f *kong.Flag) (name, value string, set bool) {

@@ -45,6 +45,7 @@ type Serve struct {
 	Access    `embed:""`
 	OAuth     `embed:""`
 	LDAP      `embed:""`
+	HTTPAuth  `embed:""`
 	NodeTLS   `embed:""`
 	ClientTLS `embed:""`
 

@@ -15,14 +15,15 @@ import (
 
 var (
 	plainName          = regexp.MustCompile(`^[\w.-]*`)
-	passwordAssignment = regexp.MustCompile(`(?i)((default|bind)[-_]pas+word|oauth[-_]client[-_]secret)\s*[=:]`)
-	passwordMention    = regexp.MustCompile(`(?i)pas+w|client-secret`)
+	passwordAssignment = regexp.MustCompile(`(?i)((default|bind)[-_]pas+word|oauth[-_]client[-_]secret|auth.http.\w+.url)\s*[=:]`)
+	passwordMention    = regexp.MustCompile(`(?i)pas+w|client-secret|auth.?http`)
 	strayArgument      = regexp.MustCompile(`(?s)^(?:unexpected argument|unknown flag) (.*?)(, did you mean .*)?$`)
 )
 
-var errStrayPassword = errors.New("has the password setting in its value; give it a value, and set the password separately")
+var errStrayPassword = errors.New("has the password setting or a secret URL in its value; give it a value, and set the other one separately")
 
-// swallowsPassword reports whether the value of another setting includes the password setting.
+// swallowsPassword reports whether the value of another setting includes the password setting,
+// or a URL of the authentication service.
 func swallowsPassword(f *kong.Flag, value string) bool {
 	return !strings.HasSuffix(f.Name, "-password") && passwordAssignment.MatchString(value)
 }
@@ -34,7 +35,8 @@ func isQuotable(key string, v fileValue) bool {
 }
 
 // WithoutPassword returns the error from parsing the arguments that follow serve. If they mention a
-// password, it identifies a stray argument by its position and not by its text.
+// password or the authentication service, it identifies a stray argument by its position and not by
+// its text.
 func WithoutPassword(err error, args []string) error {
 	m := strayArgument.FindStringSubmatch(err.Error())
 	if m == nil || !slices.ContainsFunc(args, passwordMention.MatchString) {

@@ -36,7 +36,7 @@ func TestSecretSettingsAreNotInThePod(t *testing.T) {
 	checksums := map[string]bool{}
 	for _, setting := range []string{"ldap-bind-password: $(hidden)", "LDAP_Bind_Password: hidden", "password: hidden",
 		"token: hidden", "from-password: hidden", "from: a:hidden@b", "oauth-jwks-url: https://a:hidden@b",
-		"otlp-endpoint: https://b?key=hidden"} {
+		"otlp-endpoint: https://b?key=hidden", "auth-http-user-url: https://b/hidden"} {
 		_, value, _ := strings.Cut(setting, " ")
 		out := rendered(t, "settings:\n  "+setting)
 		if strings.Contains(out, "hidden") || !strings.Contains(out, "secretKeyRef") || !strings.Contains(out, base64.StdEncoding.EncodeToString([]byte(value))) {

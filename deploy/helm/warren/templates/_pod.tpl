@@ -139,7 +139,7 @@ stomps: 61614
 {{- $name := lower $key | replace "_" "-" }}
 {{- $text := include "warren.setting" (list $name $value) }}
 {{- if and $text (not (kindIs "invalid" $value))
-  (or (regexMatch "(password|secret|token|^from|^from-amqp)$" $name) (regexMatch "://([^/]*@|.*[?])" $text)) }}
+  (or (regexMatch "(password|secret|token|^from|^from-amqp|^auth-http-.*-url)$" $name) (regexMatch "://([^/]*@|.*[?])" $text)) }}
 {{ $name }}: {{ b64enc $text | quote }}
 {{- end }}
 {{- end }}
