@@ -174,7 +174,7 @@ func TestRabbitMQCommandsChangeTheNodeAndAreAudited(t *testing.T) {
 func TestRabbitMQServerExplainsWhyItDoesNotStart(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ settings, file, want string }{
-		{"auth_backends.1 = http", "unused", "CONFIG_FILE:1: auth_backends.1: not supported"},
+		{"auth_backends.1 = amqp", "unused", "CONFIG_FILE:1: auth_backends.1: not supported"},
 		{"ssl_options.certfile = missing\nlisteners.ssl.1 = 127.0.0.1:0", "unused", "CONFIG_FILE:1: ssl_options.certfile: --tls-"},
 		{"load_definitions = broken.json", "broken.json", "broken.json"},
 		{"", "MNESIA_BASE/rabbit@old/schema.DAT", "warren migrate"},
@@ -198,7 +198,7 @@ func TestConvertedSettingsAreValid(t *testing.T) {
 	if got.Problems() != nil || got.DefaultUser != `a"\b` || got.MQTTAddr != s.mqtt || len(got.Join) != 2 || !strings.Contains(out, "CONFIG_FILE:4: net_ticktime") {
 		t.Errorf("got the problems %v with:\n%s", got.Problems(), out)
 	}
-	s.write("conf.d/a.conf", "default_pass = hunter2\nauth_backends.1 = http")
+	s.write("conf.d/a.conf", "default_pass = hunter2\nauth_backends.1 = amqp")
 	if out, failure, status := try("", "convert-config", s.dir); status != 1 || !strings.Contains(failure, "a.conf:2") ||
 		!strings.Contains(out, "default-password-file") || strings.Contains(out, "hunter2") {
 		t.Errorf("got %d, %q and:\n%s", status, failure, out)

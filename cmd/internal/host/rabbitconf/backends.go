@@ -3,6 +3,7 @@ package rabbitconf
 import (
 	"cmp"
 	"net"
+	"slices"
 	"strings"
 	"time"
 )
@@ -60,15 +61,13 @@ func ldapRules() []rule {
 		only(p+"dn_lookup_bind "+p+"other_bind", "as_user", see),
 		{p + "queries.*", "Needs [grants](../secure/ldap.md#from-rabbitmq) in `WARREN_LDAP_GRANTS`", nil},
 		duration(p+"timeout", "ldap-timeout", time.Millisecond, 100*time.Millisecond, 7*time.Second),
-		duration("auth_cache.cache_ttl", "ldap-cache-time", time.Millisecond, 0, time.Hour),
-		ignored(p+"log "+p+"connection_pool_size "+p+"idle_timeout auth_cache.cache_module auth_cache.cache_refusals",
-			"Warren manages its LDAP connections and cache itself"),
+		ignored(p+"log "+p+"connection_pool_size "+p+"idle_timeout", "Warren manages its LDAP connections itself"),
 		refused(p+"*", see),
 	}
 }
 
 // backendSet tells which services check logins besides the stored users.
-type backendSet struct{ ldap, cachedLDAP, oauth bool }
+type backendSet struct{ ldap, http, cached, oauth bool }
 
 // backend returns the short names of what authenticates and what authorizes for a key.
 func (t *translator) backend(key string) (authn, authz string) {
@@ -80,7 +79,9 @@ func (t *translator) backend(key string) (authn, authz string) {
 }
 
 func (t *translator) backends() (set backendSet) {
-	given, internal, done := t.all("auth_backends.*"), false, map[string]bool{}
+	given, done := t.all("auth_backends.*"), map[string]bool{}
+	slices.SortStableFunc(given, func(a, b entry) int { return cmp.Compare(position(a), position(b)) })
+	var internal, service entry
 	for _, e := range given {
 		key := strings.TrimSuffix(strings.TrimSuffix(e.key, ".authn"), ".authz")
 		if done[key] {
@@ -92,12 +93,19 @@ func (t *translator) backends() (set backendSet) {
 		if cached {
 			authn, authz = t.backend("auth_cache.cached_backend")
 		}
+		cacheTime := map[bool]string{false: "0s", true: "15s"}[cached]
 		switch stored := authz == "internal"; {
 		case authn == "internal" && stored:
-			internal = true
-		case authn == "ldap" && (stored || authz == authn) && !set.ldap:
-			set.ldap, set.cachedLDAP = true, cached
-			t.set("ldap-cache-time", map[bool]string{false: "0s", true: "15s"}[cached], e)
+			internal = cmp.Or(internal, e)
+		case authn == "http" && authz == authn && set.http: // it would repeat the first one's denial
+		case authn == "http" && authz == authn && !set.ldap:
+			set.http, set.cached, service = true, cached, e
+			t.set("auth-http-cache-time", cacheTime, e)
+		case authn != authz && (authn == "http" || authz == "http"):
+			t.refuse(e, "not supported; the backend http must decide both logins and permissions")
+		case authn == "ldap" && (stored || authz == authn) && !set.ldap && !set.http:
+			set.ldap, set.cached = true, cached
+			t.set("ldap-cache-time", cacheTime, e)
 			t.ldap(e, stored)
 		case authn == "oauth" && (stored || authz == authn) && !set.oauth:
 			if set.oauth = true; stored {
@@ -107,10 +115,12 @@ func (t *translator) backends() (set backendSet) {
 				t.needs(e, "WARREN_OAUTH_AUDIENCE", "auth_oauth2.resource_server_id, or the audience")
 			}
 		default:
-			t.refuse(e, "not supported; use internal, ldap or oauth2, each at most once")
+			t.refuse(e, "not supported; use internal, oauth2 and either ldap or http, each at most once")
 		}
 	}
-	if !internal && (set.ldap || set.oauth) {
+	if set.http {
+		t.httpAuth(service, internal)
+	} else if internal.key == "" && (set.ldap || set.oauth) {
 		t.refuse(given[0], "Warren always accepts the passwords of stored users; add internal to auth_backends, and delete "+
 			"the users that must not log in")
 	}

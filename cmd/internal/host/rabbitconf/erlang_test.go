@@ -32,7 +32,7 @@ var erlangExamples = []struct{ text, want string }{
 	{`[{rabbitmq_stomp, [{default_user, [{login, "u"}, {passcode, "hunter2"}]}]}].`, "stomp-default-user=u\n"},
 
 	{inRabbit("{auth_mechanisms, []}"), "error: advanced.config:2: auth_mechanisms"},
-	{inRabbit("{auth_backends, [rabbit_auth_backend_http]}"), "error: advanced.config:2: auth_backends.1"},
+	{inRabbit("{auth_backends, [rabbit_auth_backend_amqp]}"), "error: advanced.config:2: auth_backends.1"},
 	{inRabbit("{ssl_options, [{verify_fun, {m, f}}]}"), "error: advanced.config:2: ssl_options"},
 	{inRabbit("{cluster_nodes, {['rabbit@a', rabbit@b], disc}}"), "joins [a:4369 b:4369]"},
 	{inRabbit(`{default_pass, {encrypted, <<"hunter2">>}}`), "error: advanced.config:2: default_pass: Warren cannot decrypt"},

@@ -18,14 +18,16 @@ func loginRules() []rule {
 		only("stomp.implicit_connect web_stomp.use_http_auth", "false", "let the clients log in with a CONNECT frame"),
 		{"ssl_cert_login_from ssl_cert_login_san_type ssl_cert_login_san_index", "`--tls-user-from`, `--tls-user-index`", nil},
 		refused("mqtt.ssl_cert_*", "restrict client IDs with permissions on their queues"),
-		{"auth_backends.* auth_cache.cached_backend*", "`internal`, and optionally `ldap`, `oauth2` and `cache`", nil},
+		{"auth_backends.* auth_cache.cached_backend*", "`internal`, and optionally `oauth2` and either `ldap` or `http`, also through `cache`; `http` without `internal` sets `--auth-http-only`", nil},
+		{"auth_cache.cache_ttl", "`--ldap-cache-time` or `--auth-http-cache-time`", (*translator).cacheTime},
+		ignored("auth_cache.cache_module* auth_cache.cache_refusals", "Warren manages its cache itself"),
 		{"password_hashing_module", "Not needed: Warren checks all of RabbitMQ's hashes, and stores new passwords with Argon2", nil},
 		{"prometheus.authentication.enabled", "`--status-access`", nil},
 		only("management.disable_basic_auth management.restrictions.operator_policy_changes.disabled",
 			"false", "control access to the console with user tags"),
 		refused("management.login_session_timeout", "remove the line, and use the console's own login"),
 		refused("credential_validator.*", "check passwords where users are created"),
-		refused("auth_http.* http_dispatch.* trust_store.*", "use stored users, LDAP, OAuth 2 or a client CA"),
+		refused("http_dispatch.* trust_store.*", "use stored users, LDAP, OAuth 2, HTTP authentication or a client CA"),
 	}
 }
 

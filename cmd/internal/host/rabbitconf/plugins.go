@@ -14,12 +14,12 @@ const pluginPrefix = "rabbitmq_"
 
 // The plugins that ship with RabbitMQ or are widely used, without their prefix.
 const (
-	providedPlugins = `amqp1_0 auth_backend_cache auth_backend_ldap auth_backend_oauth2 auth_mechanism_ssl
+	providedPlugins = `amqp1_0 auth_backend_cache auth_backend_http auth_backend_ldap auth_backend_oauth2 auth_mechanism_ssl
 		consistent_hash_exchange delayed_message_exchange event_exchange exchange_federation federation federation_common
 		federation_management federation_prometheus management management_agent message_deduplication mqtt
 		peer_discovery_common peer_discovery_k8s prometheus queue_federation random_exchange shovel shovel_management
 		shovel_prometheus stomp web_dispatch web_mqtt web_stomp`
-	absentPlugins = `auth_backend_http auth_backend_internal_loopback aws jms_topic_exchange lvc_exchange message_timestamp
+	absentPlugins = `auth_backend_internal_loopback aws jms_topic_exchange lvc_exchange message_timestamp
 		peer_discovery_aws peer_discovery_consul peer_discovery_etcd
 		recent_history_exchange sharding stream stream_management top tracing trust_store web_mqtt_examples web_stomp_examples`
 )

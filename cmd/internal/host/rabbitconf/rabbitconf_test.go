@@ -114,7 +114,7 @@ func TestTranslation(t *testing.T) {
 }
 
 func TestSettingsForLoginsTLSAndClusteringAreNeverIgnored(t *testing.T) {
-	for _, line := range []string{"auth_backends.1 = http", "auth_backends.1 = ldap", "auth_backends.1 = oauth2", "auth_http.user_path = a",
+	for _, line := range []string{"auth_backends.1 = amqp", "auth_backends.1 = ldap", "auth_backends.1 = oauth2", "auth_http.path = a",
 		"auth_mechanisms.1 = GSSAPI", "default_users.a.password = hunter2", "credential_validator.min_length = 9",
 		"management.disable_basic_auth = true", "management.login_session_timeout = 1", "proxy_protocol = true",
 		"stomp.default_topic_exchange = a",

@@ -82,7 +82,8 @@ func (c *Config) Translate(target Target, plugins []string, memory uint64) Trans
 			t.refuse(e, "unknown setting; correct or remove it")
 		case strings.HasPrefix(e.value, "encrypted:"):
 			t.refuse(e, "Warren cannot decrypt this value; pass it in an environment variable, and write $(NAME) here")
-		case group == "auth_oauth2" && !backends.oauth, group == "auth_ldap" && !backends.ldap, group == "auth_cache" && !backends.cachedLDAP:
+		case group == "auth_oauth2" && !backends.oauth, group == "auth_ldap" && !backends.ldap, group == "auth_http" && !backends.http,
+			group == "auth_cache" && !backends.cached:
 			t.note(e, "has no effect, because auth_backends does not name its backend")
 		case r.apply != nil && t.isOptionalArgument(e.where):
 			optional(*r).apply(t, e)

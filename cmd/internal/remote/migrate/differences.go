@@ -14,7 +14,8 @@ var servedPlugins = []string{"management", "management_agent", "web_dispatch", "
 	"federation_prometheus", "exchange_federation", "queue_federation", "random_exchange"}
 
 // configuredPlugins are the plugins whose function Warren has under settings of its own, by prefix.
-var configuredPlugins = []string{"prometheus", "auth_backend_oauth2", "auth_backend_ldap", "auth_mechanism_ssl", "peer_discovery", "web_amqp"}
+var configuredPlugins = []string{"prometheus", "auth_backend_oauth2", "auth_backend_ldap", "auth_backend_http",
+	"auth_backend_cache", "auth_mechanism_ssl", "peer_discovery", "web_amqp"}
 
 const mqttDifference = "Warren serves MQTT with --mqtt-addr or --mqtts-addr, but sessions and retained messages are not migrated. " +
 	"If topics have dots, set --mqtt-dots separator, so that they match the same bindings."

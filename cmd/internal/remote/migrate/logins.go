@@ -21,6 +21,10 @@ func (r *remarks) noteLogins(u usage, d definitions, queues []*queue) {
 		note("LDAP settings and queries are not copied; translate them with docs/secure/ldap.md. A stored user logs in " +
 			"through LDAP only if it has the tag ldap and no password.")
 	}
+	if slices.Contains(u.plugins, "rabbitmq_auth_backend_http") {
+		note("The settings for HTTP authentication are not copied; translate them with warren convert-config. The service " +
+			"is not asked about stored users, unless --auth-http-only is set. See docs/secure/http-auth.md.")
+	}
 	if slices.Contains(u.plugins, "rabbitmq_auth_mechanism_ssl") {
 		note("A certificate's user is its common name by default. For RabbitMQ's default, set --tls-user-from " +
 			"distinguished-name. Warren checks no revocation list. See docs/secure/tls-clients.md.")
