@@ -172,5 +172,5 @@ async function changeOwnLogin(page, change, password) {
     return;
   }
   history.replaceState(null, '', '#/');
-  apiEvents.dispatchEvent(new Event('unauthorized'));
+  apiEvents.dispatchEvent(new Event('session'));
 }
