@@ -91,7 +91,7 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		serveAdminScript(w)
 		return
 	}
-	id, failure := httpauth.Login(a.Broker, r)
+	id, failure := httpauth.LoginFor(a.Broker, r, a.vhostInPath(r))
 	if failure != nil {
 		failure.SetHeaders(w.Header())
 		writeJSON(w, failure.Status, errorBody{failure.Code, failure.Reason})

@@ -172,6 +172,23 @@ func (c *call) route() (*route, error) {
 	return nil, c.methodNotAllowed(others)
 }
 
+// vhostInPath returns the vhost that a request's path names, or "" if it names no valid one.
+func (a *api) vhostInPath(r *http.Request) string {
+	const maxSegments, maxNameBytes = 16, 255
+	segments := strings.SplitN(strings.TrimSuffix(strings.TrimPrefix(r.URL.EscapedPath(), "/api/"), "/"), "/", maxSegments)
+	for i := range a.routes {
+		if _, ok := match(a.routes[i].pattern, segments); !ok || a.routes[i].method != method(r) {
+			continue
+		}
+		at := slices.Index(strings.Split(a.routes[i].pattern, "/"), "{vhost}")
+		if at < 0 || unescapeNames(segments[at:at+1]) != nil || len(segments[at]) > maxNameBytes {
+			break
+		}
+		return segments[at]
+	}
+	return ""
+}
+
 func (c *call) methodNotAllowed(methods []string) error {
 	if slices.Contains(methods, get) {
 		methods = append(methods, http.MethodHead)

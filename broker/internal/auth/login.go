@@ -41,7 +41,7 @@ type Login struct {
 	Protocol string // for the audit log
 	// UsersOutdated means that the node has not replayed its log, and so cannot tell which users exist.
 	UsersOutdated bool
-	// The web service is told the Vhost of an MQTT or STOMP client, and the ClientID of an MQTT client.
+	// The web service is told the Vhost of an MQTT, STOMP or HTTP client, and an MQTT client's ID.
 	Vhost, ClientID string `msgpack:",omitempty"`
 
 	// These fields only describe the login in events. They may be zero.

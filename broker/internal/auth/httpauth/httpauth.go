@@ -67,7 +67,10 @@ func LocalAdministrator(r *http.Request) (name string, ok bool) {
 
 // Login checks a request's credentials. A request without any is refused, but is neither logged nor
 // counted as a failed login: many clients send credentials only after a 401.
-func Login(a Authenticator, r *http.Request) (*auth.Identity, *Failure) {
+func Login(a Authenticator, r *http.Request) (*auth.Identity, *Failure) { return LoginFor(a, r, "") }
+
+// LoginFor is Login for a request about a vhost, whose name only the web service uses.
+func LoginFor(a Authenticator, r *http.Request, vhost string) (*auth.Identity, *Failure) {
 	if id, ok := r.Context().Value(localKey{}).(*auth.Identity); ok {
 		return id, nil
 	}
@@ -80,6 +83,7 @@ func Login(a Authenticator, r *http.Request) (*auth.Identity, *Failure) {
 		return nil, Unauthorized(loginFailed +
 			": the Authorization header must hold Basic credentials or a Bearer token")
 	}
+	l.Vhost = vhost
 	return authenticate(a, r, l)
 }
 
