@@ -71,6 +71,7 @@ type call struct {
 	r          *http.Request
 	ctx        context.Context
 	args       []string // unescaped path segments that matched the {} wildcards of the route
+	pathVhost  string   // see vhostInPath
 	identity   *auth.Identity
 	user       *auth.Principal
 	parsed     body               // the parsed request body, cached on first use
@@ -91,13 +92,14 @@ func (a *api) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		serveAdminScript(w)
 		return
 	}
-	id, failure := httpauth.LoginFor(a.Broker, r, a.vhostInPath(r))
+	vhost := a.vhostInPath(r)
+	id, failure := httpauth.LoginFor(a.Broker, r, vhost)
 	if failure != nil {
 		failure.SetHeaders(w.Header())
 		writeJSON(w, failure.Status, errorBody{failure.Code, failure.Reason})
 		return
 	}
-	c := &call{api: a, w: w, r: r, identity: id}
+	c := &call{api: a, w: w, r: r, identity: id, pathVhost: vhost}
 	if err := c.serve(); err != nil {
 		if c.timedOut(err) {
 			err = errTimeout

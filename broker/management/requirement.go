@@ -2,7 +2,6 @@ package management
 
 import (
 	"cmp"
-	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
@@ -99,12 +98,11 @@ func (c *call) permitContents() error { return c.inspection.PermitContents(c.arg
 // askAboutVhosts lets the Inspection of a user of the web service show the vhost in the path, or else
 // all that the service allows.
 func (c *call) askAboutVhosts(r *route) error {
-	_, wildcards, _ := strings.Cut(r.pattern, "{")
 	switch {
 	case !c.user.Is(r.needs.role) || c.user.Is(auth.Administrator) || r.pattern == "whoami":
 		return nil
-	case strings.HasPrefix(wildcards, "vhost}"):
-		return permit.AskVhosts(c.ctx, c.user, c.args[0])
+	case c.pathVhost != "":
+		return permit.AskVhosts(c.ctx, c.user, c.pathVhost)
 	}
 	return permit.AskAllVhosts(c.ctx, c.user)
 }

@@ -146,7 +146,8 @@ func (d *Directory) GuestExposed() bool {
 // HasGuestPassword reports whether the default user exists and has the well-known password.
 func (d *Directory) HasGuestPassword() bool {
 	s := &d.settings
-	return s.DefaultPassword == Guest && (d.IsDefaultUser(s.DefaultUser) || !d.adoptedUserChanged())
+	return s.DefaultPassword == Guest && !d.service.ChecksAllPasswords() &&
+		(d.IsDefaultUser(s.DefaultUser) || !d.adoptedUserChanged())
 }
 
 // adoptedUserChanged reports whether the adopted default user has since been deleted or given

@@ -236,6 +236,7 @@ func TestHangingServiceDelaysNoStoredUser(t *testing.T) {
 			defer close(finished)
 			concurrently(len(channels), func(i int) {
 				user := fmt.Sprint("user", i)
+				time.Sleep(time.Duration(i) * time.Millisecond) // a listener's backlog is limited
 				concurrently(4, func(kind int) {
 					switch {
 					case kind == 0 && i%2 == 0:
@@ -436,9 +437,21 @@ func TestProfilesNeedTheAdministratorTagFromTheService(t *testing.T) {
 		for _, n := range s.Others(s.follower) {
 			n.Kill()
 		}
-		for user, status := range map[string]int{"administrator": 200, "monitoring": 403, "slow": 503} {
+		for user, status := range map[string]int{"administrator": 200, "monitoring": 401, "slow": 503} {
 			s.web.Login(user, password).Expect("GET", "/debug/pprof/", "", status, "")
 		}
+	})
+}
+
+func TestServiceCanReplaceTheDefaultUser(t *testing.T) {
+	withWebSite(t, webservice.Config{Only: true}, func(t *testing.T, s *webSite) {
+		s.whoami("guest", "guest", 401, "")
+		s.whoami("guest", password, 200, `"management","policymaker"`)
+		if s.Leader().Broker().GuestExposed() {
+			t.Error("the node would warn about a password that it does not accept")
+		}
+	}, func(c *server.Config) {
+		c.Broker.DefaultUser, c.Broker.DefaultPassword, c.Broker.LoopbackUsers = "", "", []string{}
 	})
 }
 
