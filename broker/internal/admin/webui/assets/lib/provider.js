@@ -65,6 +65,8 @@ function schedule({ renewal = '', expires_in = 0 }) {
 /** @returns {Renewal | null} null unless the session is from the provider */
 const stored = () => JSON.parse(localStorage.getItem(RENEWAL_KEY) ?? 'null');
 
+export const isFromProvider = () => stored() !== null;
+
 /** Reports whether the session awaits its renewal. */
 export function isRenewalDue() {
   const renewal = stored();

@@ -6,6 +6,7 @@
 /** @import { StoredUser } from '../admin/types.js' */
 import { apiEvents, del, get, put } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
+import { isFromProvider } from '../../lib/provider.js';
 import { logIn, logOut } from '../../lib/session.js';
 import { path } from '../../lib/url.js';
 import { notice } from '../../ui/layout.js';
@@ -162,7 +163,8 @@ async function changeOwnLogin(page, change, password) {
   page.close();
   try {
     await change();
-    await (password ? logIn(page.session.user.name, password) : logOut());
+    if (!password) await logOut();
+    else if (!isFromProvider()) await logIn(page.session.user.name, password);
   } catch (error) {
     reopenView();
     throw error;
