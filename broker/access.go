@@ -121,9 +121,11 @@ func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
 
 // PermitPublish returns an error unless the user may publish m, and the feature level allows its
 // headers. Publish, Submit and Commit refuse all their messages if one is not permitted, so a front end
-// calls it to refuse a single message.
+// calls it to refuse a single message. It must not change the route or the properties of m afterwards.
 func (s *Session) PermitPublish(m *Publication) error {
-	return s.traceRefusal(m, s.permitPublish(m.Exchange, m.RoutingKey, m.Properties))
+	err := s.permitPublish(m.Exchange, m.RoutingKey, m.Properties)
+	m.allowedByService = err == nil && s.permit.UsesService()
+	return s.traceRefusal(m, err)
 }
 
 func (s *Session) permitPublish(exchange, key string, properties []byte) error {

@@ -16,6 +16,8 @@ type Publication struct {
 	Producer             []byte
 	Sequence             uint64
 	Token                uint64 // passed to the Completer
+
+	allowedByService bool // set by Session.PermitPublish
 }
 
 // submissionPool holds scratch slices for Submit. The submission queue copies their elements.
@@ -42,8 +44,11 @@ func (s *Session) Publish(ctx context.Context, messages []Publication, done Comp
 func (s *Session) Submit(ctx context.Context, messages []Publication, done Completer) error {
 	var uploads []uint64
 	for i := range messages {
-		if err := s.PermitPublish(&messages[i]); err != nil {
-			return err
+		// An answer of the web service stands while its message waits, as it does on a holder.
+		if m := &messages[i]; !m.allowedByService || !s.permit.UsesService() {
+			if err := s.traceRefusal(m, s.permitPublish(m.Exchange, m.RoutingKey, m.Properties)); err != nil {
+				return err
+			}
 		}
 		if upload := messages[i].Upload; upload != 0 {
 			if err := s.uploads.Refusal(upload); err != nil {

@@ -204,6 +204,12 @@ func TestAnswersAboutPublishesExpire(t *testing.T) {
 				return decideByName(q)
 			})
 			expectText(t, "cached publish", publish(ch, "amq.topic", "k", amqp.Publishing{}), "confirmed")
+			other := s.channel("ann", password)
+			for _, exchange := range []string{"amq.topic", "denied"} {
+				if got := publish(other, exchange, "k", amqp.Publishing{}); (got == "confirmed") != (exchange != "denied") {
+					t.Errorf("publish to %s: %s", exchange, got)
+				}
+			}
 			time.Sleep(time.Minute)
 			expectText(t, "revoked "+subject, publish(ch, "amq.topic", "k", amqp.Publishing{}), "(403)")
 			expectText(t, "revoked native "+subject, fmt.Sprint(publishNative()), "ACCESS_REFUSED")
