@@ -113,7 +113,6 @@ func TestProviderLoginRenewalAndLogout(t *testing.T) {
 				}
 
 				last.on(w.next()).Expect("DELETE", websession.Path, last.renewal(), 204, "")
-				synctest.Wait() // for the revocation
 				refusal := last.on(w.next()).Expect("POST", renewPath, last.renewal(), 401, "invalid_grant")
 				requests := w.issuer.Requests()
 				for _, hidden := range []string{clientSecret, requests[len(requests)-1].Get("refresh_token")} {
@@ -172,10 +171,15 @@ func TestProviderOutage(t *testing.T) {
 		w.logIn(w.root).on(w.next()).Expect("GET", "/api/whoami", "", 200, "root")
 		w.issuer.SetDown(false)
 		time.Sleep(5 * time.Second)
+		synctest.Wait() // for the nodes to fetch the keys
 		s := w.logInAtProvider()
 
 		w.issuer.SetDown(true)
 		s.on(w.next()).Expect("POST", renewPath, s.renewal(), 503, "cannot reach the identity provider")
+		logout := s.on(w.next()).Expect("DELETE", websession.Path, s.renewal(), 503, "has not revoked the refresh token")
+		if cookie := logout.Header.Get("Set-Cookie"); !strings.Contains(cookie, "Max-Age=0") {
+			t.Errorf("the logout sets the cookie %q, want its deletion", cookie)
+		}
 		w.issuer.SetDown(false)
 		time.Sleep(5 * time.Second)
 		w.step(s.on(w.next()), renewPath, s.renewal())

@@ -159,7 +159,7 @@ func (e *endpoint) renew(w http.ResponseWriter, r *http.Request, body providerRe
 	writeGrant(w, r, key, grant)
 }
 
-// logOut answers before it revokes the refresh token, so that it does not depend on the provider.
+// logOut deletes the cookie in any case, but fails if the refresh token may still be valid.
 func (e *endpoint) logOut(w http.ResponseWriter, r *http.Request) {
 	body, _ := readRequest(w, r) // the body is optional
 	setCookie(w, r, cookieName(r), "", -1)
@@ -174,10 +174,12 @@ func (e *endpoint) logOut(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer release()
-	w.Header().Set("Connection", "close") // the browser's next request would wait for this handler
+	if err := e.Provider.Revoke(context.WithoutCancel(r.Context()), r.Header.Get("Origin"), refresh); err != nil {
+		writeJSON(w, http.StatusServiceUnavailable, errorBody{"service_unavailable",
+			"the identity provider has not revoked the refresh token: " + err.Error()})
+		return
+	}
 	w.WriteHeader(http.StatusNoContent)
-	_ = http.NewResponseController(w).Flush() // fails only if the client has disconnected
-	e.Provider.Revoke(context.WithoutCancel(r.Context()), r.Header.Get("Origin"), refresh)
 }
 
 // refreshToken returns the session's refresh token and key, or "" if the request lacks either.

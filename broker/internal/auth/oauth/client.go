@@ -167,9 +167,9 @@ func asGrant(token *oauth2.Token) (g Grant) {
 	return g
 }
 
-// Revoke invalidates a refresh token, if the provider offers that (RFC 7009). It logs a failure.
-func (c *Client) Revoke(ctx context.Context, origin, refresh string) {
-	_ = c.ask(ctx, origin, refresh, func(ctx context.Context, config *oauth2.Config, d discovery) error {
+// Revoke invalidates a refresh token, if the provider offers that (RFC 7009).
+func (c *Client) Revoke(ctx context.Context, origin, refresh string) error {
+	return c.ask(ctx, origin, refresh, func(ctx context.Context, config *oauth2.Config, d discovery) error {
 		if d.Revocation == "" {
 			return nil
 		}

@@ -231,6 +231,15 @@ func TestProviderFailures(t *testing.T) {
 		b.see("alice")
 	})
 
+	t.Run("a logout during an outage warns", func(t *testing.T) {
+		b := open(t, "")
+		b.logInAs("alice")
+		p.setMode("hang")
+		b.see("Your session continues when")
+		b.click("Log out")
+		b.see("has not confirmed the end of the session", providerButton)
+	})
+
 	t.Run("a stored user logs in during an outage", func(t *testing.T) {
 		b := open(t, "")
 		b.logInAs("alice")

@@ -80,14 +80,19 @@ function showSession(current, message) {
 
 async function endSession() {
   page?.close();
-  await logOut();
-  forgetUser();
+  const warning =
+    'You are logged out in this browser, but the identity provider has not confirmed the end of ' +
+    'the session. If someone may have copied it, end it at the provider.';
+  forgetUser((await logOut()) ? null : notice('warning', warning));
 }
 
-/** Shows the login form, even if the node is down. */
-function forgetUser() {
+/**
+ * Shows the login form, even if the node is down.
+ * @param {Child} [message]
+ */
+function forgetUser(message) {
   lastSync++;
-  if (session) showSession((session = { ...session, user: null }), null);
+  if (session) showSession((session = { ...session, user: null }), message);
 }
 
 async function showView() {

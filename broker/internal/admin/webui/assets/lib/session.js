@@ -6,6 +6,7 @@ import { path } from './url.js';
 const SESSION_PATH = 'v1/session';
 const COOKIE_SCOPE = { path: BASE_PATH };
 const LOGOUT_TIMEOUT_MS = 2000;
+const REVOCATION_TIMEOUT_MS = 4000;
 
 /** @type {User | null} */
 let currentUser = null;
@@ -43,14 +44,22 @@ export async function keepToken(token) {
   localStorage.setItem(SESSION_KEY, token);
 }
 
-/** Ends the session in all tabs. Dropping the token suffices if the node is down. */
+/**
+ * Ends the session in all tabs. Dropping the token suffices if the node is down.
+ * @returns {Promise<boolean>} false if the identity provider may still renew a copy of the session
+ */
 export async function logOut() {
   const headers = { 'Warren-Session': localStorage.getItem(SESSION_KEY) ?? 'none' };
   const renewal = dropRenewal(true);
   const body = renewal ? { renewal } : undefined;
   localStorage.removeItem(SESSION_KEY);
-  const signal = AbortSignal.timeout(LOGOUT_TIMEOUT_MS);
-  await del(SESSION_PATH, { query: COOKIE_SCOPE, headers, body, signal }).catch(() => {});
+  const signal = AbortSignal.timeout(renewal ? REVOCATION_TIMEOUT_MS : LOGOUT_TIMEOUT_MS);
+  try {
+    await del(SESSION_PATH, { query: COOKIE_SCOPE, headers, body, signal });
+    return true;
+  } catch {
+    return !renewal;
+  }
 }
 
 /**
