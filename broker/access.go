@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/format/convert"
+	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -47,6 +48,15 @@ func (l *leadership) accessChanged(users []string) {
 	deadline := time.Now().Add(maxInlineRevocation)
 	if affected = slices.DeleteFunc(affected, func(s *Session) bool { return s.refreshAccess(deadline) }); len(affected) > 0 {
 		l.revokeLater(affected)
+	}
+}
+
+// forgetAnswers makes every node ask the web service about a user again. A client whose connection an
+// operator closes would otherwise return with the rights that it has just lost.
+func (l *leadership) forgetAnswers(user string) {
+	if service := auth.Service(l.control.users); service != nil {
+		service.Forget(user)
+		l.links.broadcast(&link.Event{Kind: link.Forget, Reason: user})
 	}
 }
 

@@ -146,6 +146,7 @@ func (s *Session) CloseConnectionsOf(user, reason string) (err error) {
 	if err := s.permit.Closing(user); err != nil {
 		return err
 	}
+	s.leadership.forgetAnswers(user)
 	_, err = s.leadership.endSessions(reason, func(other *Session) bool { return other.Client.User == user })
 	return err
 }
@@ -156,6 +157,7 @@ func (l *leadership) endSessions(reason string, matches func(*Session) bool) (n 
 	reason = cmp.Or(reason, "closed by an operator") // no reason would mean that the leadership has ended
 	ended := l.clientsWhere(matches)
 	for _, s := range ended {
+		l.forgetAnswers(s.Client.User)
 		l.log.Info("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
 		s.end(reason)
 	}

@@ -99,6 +99,9 @@ func ServiceOf(p *Principal) (*webservice.Client, *webservice.User) {
 	return p.directory.service, p.service
 }
 
+// Service returns the web service that d's users may come from, or nil.
+func Service(d *Directory) *webservice.Client { return d.service }
+
 // VhostNames returns the names of all vhosts in the state from which p was resolved.
 func VhostNames(p *Principal) (names []string) {
 	for _, v := range p.directory.state.Vhosts() {

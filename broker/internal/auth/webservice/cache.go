@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
-	"hash/maphash"
 	"sync"
 	"time"
 )
@@ -21,23 +20,31 @@ const (
 // cache holds answers until they expire. Safe for concurrent use.
 type cache struct {
 	began  time.Time
-	seed   maphash.Seed
 	secret []byte
 
 	mu      sync.RWMutex
 	entries map[string]entry
-	owned   map[uint64]int // the number of entries, by owner
+	owners  map[string]*owner // by name
 }
 
 type entry struct {
 	answer
-	owner   uint64
+	owner   *owner
 	expires time.Duration // since began
 }
 
+func (e *entry) isValid(now time.Duration) bool { return now < e.expires && !e.owner.forgotten }
+
+// owner is the user whom entries are about.
+type owner struct {
+	name      string
+	entries   int
+	forgotten bool
+}
+
 func newCache() *cache {
-	return &cache{began: time.Now(), seed: maphash.MakeSeed(), secret: []byte(rand.Text()),
-		entries: map[string]entry{}, owned: map[uint64]int{}}
+	return &cache{began: time.Now(), secret: []byte(rand.Text()),
+		entries: map[string]entry{}, owners: map[string]*owner{}}
 }
 
 // keyOf appends to an empty buffer the key for alternating names and values. The subject and the number
@@ -58,9 +65,9 @@ func (c *cache) keyOf(buffer []byte, s subject, fields []string) []byte {
 
 func (c *cache) get(key []byte) (a answer, ok bool) {
 	c.mu.RLock()
-	e := c.entries[string(key)]
-	c.mu.RUnlock()
-	return e.answer, time.Since(c.began) < e.expires
+	defer c.mu.RUnlock()
+	e, ok := c.entries[string(key)]
+	return e.answer, ok && e.isValid(time.Since(c.began))
 }
 
 // put adds an answer, which counts towards the share of a user.
@@ -68,29 +75,42 @@ func (c *cache) put(key []byte, user string, a answer, lifetime time.Duration) {
 	if lifetime <= 0 {
 		return
 	}
-	now := time.Since(c.began)
-	e := entry{a, maphash.String(c.seed, user), now + lifetime}
-	k := string(key)
+	now, k := time.Since(c.began), string(key)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.remove(k)
 	if len(c.entries) >= maxCached {
 		c.remove(c.victim(now))
 	}
-	c.entries[k] = e
-	c.owned[e.owner]++
+	o := c.owners[user]
+	if o == nil {
+		o = &owner{name: user}
+		c.owners[user] = o
+	}
+	o.entries++
+	c.entries[k] = entry{a, o, now + lifetime}
 }
 
-// victim selects from a random sample an expired entry, or else one of the user with the most. The
+// forget invalidates a user's answers.
+func (c *cache) forget(user string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if o := c.owners[user]; o != nil {
+		o.forgotten = true
+		delete(c.owners, user)
+	}
+}
+
+// victim selects from a random sample an invalid entry, or else one of the user with the most. The
 // caller holds mu.
 func (c *cache) victim(now time.Duration) (victim string) {
 	seen, most := 0, 0
 	for k, e := range c.entries {
-		if e.expires <= now {
+		if !e.isValid(now) {
 			return k
 		}
-		if n := c.owned[e.owner]; n > most {
-			victim, most = k, n
+		if e.owner.entries > most {
+			victim, most = k, e.owner.entries
 		}
 		if seen++; seen == evictionSample {
 			break
@@ -106,8 +126,8 @@ func (c *cache) remove(k string) {
 		return
 	}
 	delete(c.entries, k)
-	c.owned[e.owner]--
-	if c.owned[e.owner] == 0 {
-		delete(c.owned, e.owner)
+	e.owner.entries--
+	if e.owner.entries == 0 && !e.owner.forgotten {
+		delete(c.owners, e.owner.name)
 	}
 }

@@ -123,6 +123,13 @@ func (c *Client) Close() {
 // ChecksAllPasswords reports whether the service replaces the stored users. c may be nil.
 func (c *Client) ChecksAllPasswords() bool { return c != nil && c.config.Only }
 
+// Forget drops the cached answers about a user. c may be nil.
+func (c *Client) Forget(user string) {
+	if c != nil {
+		c.cache.forget(user)
+	}
+}
+
 // Failures counts the requests that got no decision. c may be nil.
 func (c *Client) Failures() uint64 {
 	if c == nil {

@@ -158,6 +158,8 @@ func (u *uplink) Event(lane uint64, e *link.Event) {
 		signal(u.holder.wake)
 	case link.Invalidate:
 		u.raiseVersion(e.Number)
+	case link.Forget:
+		u.holder.service.Forget(e.Reason)
 	case link.Progress:
 		u.holder.NoteApplied(e.Number)
 	case link.Alarm:

@@ -101,6 +101,7 @@ const (
 	LimitsConfirmed                      // a Limit with Confirm has arrived
 	Progress                             // Number (the leader's applied index), on lane 0; earlier releases ignore it
 	Activity                             // Channel, Number (the consumer's ID), On: it is the single active one; earlier releases ignore it
+	Forget                               // Reason (a user), on lane 0: drop the web service's answers; earlier releases ignore it
 )
 
 // Event is a message that the leader sends on its own initiative.
