@@ -63,7 +63,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	}
 	body := s.uploads.Body(p)
 	d := newDeath(q, Reason(reason), c, s.realNow())
-	e, queues, stays := s.routeDeadLetter(q, d, uint64(len(body)))
+	e, queues, stays := s.routeDeadLetter(q, Reason(reason), d, uint64(len(body)))
 	if stays.Code != OK {
 		return stays
 	}
@@ -77,13 +77,13 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	s.touch(q)
 	routed := 0
 	if e != nil {
-		routed = s.storeDeadLetter(q, e, d, queues, body)
+		routed = s.storeDeadLetter(q, e, d, queues, body, s.retains(q, Reason(reason)))
 	}
 	if routed == 0 {
 		s.counters.deadUnrouted++
 	} else {
 		s.counters.deadLettered++
-		if q.rules.RetainDeadLetters {
+		if s.retains(q, Reason(reason)) {
 			s.entry.deaths.Confirmed++
 		}
 	}
@@ -113,8 +113,9 @@ func newDeath(q *queue, reason Reason, c *DeadLetter, clock int64) *death.Letter
 }
 
 // storeDeadLetter stores a dead letter from q that was just routed through e. It returns the number
-// of queues that accepted it or dropped it as a duplicate, including delay queues.
-func (s *state) storeDeadLetter(q *queue, e *exchange, d *death.Letter, queues []*queue, body []byte) (routed int) {
+// of queues that accepted it or dropped it as a duplicate, including delay queues. checked says that
+// the queues have capacity.
+func (s *state) storeDeadLetter(q *queue, e *exchange, d *death.Letter, queues []*queue, body []byte, checked bool) (routed int) {
 	routed = len(queues) + len(s.router.delays)
 	s.delayRouted(&Publish{Exchange: e.name, RoutingKey: d.Key, Properties: d.Properties}, body)
 	queues = slices.DeleteFunc(queues, func(to *queue) bool {
@@ -127,7 +128,7 @@ func (s *state) storeDeadLetter(q *queue, e *exchange, d *death.Letter, queues [
 		*letter = msgstore.Content{Exchange: e.name, RoutingKey: d.Key, Properties: properties, Body: body, Deaths: d.Deaths,
 			ID: s.messageID(s.entry.position), Transient: table.IsTransient(properties)}
 		s.entry.bodies.Complete(letter)
-		s.entry.capacityChecked = q.rules.RetainDeadLetters
+		s.entry.capacityChecked = checked
 		refused, _ = s.enqueue(queues, letter)
 		s.entry.capacityChecked = false
 		s.counters.routed += uint64(len(queues) - refused)
@@ -139,18 +140,19 @@ func (s *state) storeDeadLetter(q *queue, e *exchange, d *death.Letter, queues [
 
 // routeDeadLetter returns the destinations of a dead letter whose body has the given size in bytes,
 // or the reason why the message must stay in q.
-func (s *state) routeDeadLetter(q *queue, d *death.Letter, body uint64) (e *exchange, queues []*queue, stays Result) {
+func (s *state) routeDeadLetter(q *queue, reason Reason, d *death.Letter, body uint64) (e *exchange, queues []*queue, stays Result) {
 	if q.rules.DeadLetter { // the policy that set the dead-letter exchange may have been removed in the meantime
 		e = q.vhost.exchanges[q.rules.DeadExchange]
 	}
 	if e != nil {
+		byDefault := func(name string) bool { return s.takesDefaultLimit(q.vhost.queues[name]) }
 		queues = slices.DeleteFunc(s.route(e, d.Key, d.Properties, fromDeadLetter),
-			func(to *queue) bool { return d.WouldCycle(to.name) })
+			func(to *queue) bool { return d.WouldCycle(to.name, byDefault) })
 	}
 	if e != nil && !s.hasSpaceForDeadLetter(q.vhost, queues) {
 		return e, nil, q.vhost.refuseCopies()
 	}
-	if !q.rules.RetainDeadLetters {
+	if !s.retains(q, reason) {
 		return e, queues, stays
 	}
 	if full := findFullQueue(queues, body, q); full != nil {
@@ -171,7 +173,12 @@ func (s *state) hasSpaceForDeadLetter(v *vhost, queues []*queue) bool {
 	return len(queues) == 0 || v.mayGrowInto(queues[0])
 }
 
-// mayRetainDeadLetters reports whether routeDeadLetter can leave a message in q.
+// retains reports whether a dead letter stays in q until a queue accepts it.
+func (s *state) retains(q *queue, reason Reason) bool {
+	return q.rules.RetainDeadLetters || reason == DeliveryLimit && s.takesDefaultLimit(q)
+}
+
+// mayRetainDeadLetters reports whether routeDeadLetter can leave a message in q, whatever its reason.
 func (q *queue) mayRetainDeadLetters() bool { return q.rules.RetainDeadLetters || q.vhost.isOverfull() }
 
 // Stays reports whether a DeadLetter command for msg, as returned by ReadDying, would currently
@@ -181,14 +188,14 @@ func (m *Machine) Stays(number uint64, msg *Message) bool { return m.WhyStays(nu
 // WhyStays is like Stays, but returns the refusal: QueueFull if a destination is full, NotFound if
 // there is none, PreconditionFailed if the route is too costly, and OK if the message would not stay.
 func (m *Machine) WhyStays(number uint64, msg *Message) Result {
-	if _, retained := m.DyingLen(number); !retained { // the usual case needs no exclusive lock
+	if !m.mayStay(number, msg.Sequence) { // the usual case needs no exclusive lock
 		return Result{}
 	}
 	m.mu.Lock() // routing writes to the objects it visits
 	defer m.mu.Unlock()
 	s := stateOf(m)
 	q := s.dying[number]
-	if q == nil || !q.mayRetainDeadLetters() {
+	if q == nil {
 		return Result{}
 	}
 	reason, ok := q.messages.DeathReason(msg.Sequence)
@@ -199,15 +206,27 @@ func (m *Machine) WhyStays(number uint64, msg *Message) Result {
 		RoutingKey: msg.RoutingKey, Properties: msg.Properties}}
 	var stays Result
 	if r := s.router.withinLimit(q.vhost, func() {
-		_, _, stays = s.routeDeadLetter(q, newDeath(q, Reason(reason), c, s.realNow()), uint64(len(msg.Body)))
+		_, _, stays = s.routeDeadLetter(q, Reason(reason), newDeath(q, Reason(reason), c, s.realNow()), uint64(len(msg.Body)))
 	}); r.Code != OK {
 		return r
 	}
 	return stays
 }
 
+func (m *Machine) mayStay(number, sequence uint64) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	s := stateOf(m)
+	q := s.dying[number]
+	if q == nil {
+		return false
+	}
+	reason, ok := q.messages.DeathReason(sequence)
+	return ok && (q.mayRetainDeadLetters() || s.retains(q, Reason(reason)))
+}
+
 // DyingLen returns the number of a queue's messages that await dead-lettering, and whether the
-// queue may retain those that no destination accepts.
+// queue may retain any of them that no destination accepts.
 func (m *Machine) DyingLen(number uint64) (n uint64, retained bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -265,7 +284,7 @@ const (
 )
 
 func (r Reason) String() string {
-	return [...]string{death.Rejected, "expired", "maxlen", "delivery_limit"}[r]
+	return [...]string{death.Rejected, "expired", "maxlen", death.DeliveryLimit}[r]
 }
 
 // DeathHandling is what a queue does with a message that is rejected, expires or exceeds a limit.
@@ -297,7 +316,7 @@ func (s *state) countDeaths(q *queue, reason Reason, n uint64) {
 	handling := AtMostOnce
 	if !q.deadLetters(reason) {
 		handling = Discard
-	} else if q.rules.RetainDeadLetters {
+	} else if s.retains(q, reason) {
 		handling = AtLeastOnce
 	}
 	s.entry.deaths.Messages[reason][handling] += n

@@ -54,6 +54,7 @@ var featureLevels = []featureLevel{
 	25: {imageVersion: 27, hashVersion: 28},
 	26: {imageVersion: 28, hashVersion: 29},
 	27: {imageVersion: 29, hashVersion: 30},
+	28: {imageVersion: 30, hashVersion: 31},
 }
 
 // The levels that other packages depend on. Package [feature] documents each.

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
@@ -34,6 +35,10 @@ func (m *model) expire(c *Expire) Result {
 	n := q.kill(Expired, func(x *modelMessage) bool { return inRuns(c.Runs, x.Sequence) && q.isExpired(x, m.clock) && !x.claimed })
 	m.counters.expired += n
 	return Result{Messages: n}
+}
+
+func (m *model) takesDefaultLimit(q *modelQueue) bool {
+	return m.featureLevel >= feature.DefaultDeliveryLimit && slices.Contains(m.queues, q) && q.keepAll && !q.setsLimit
 }
 
 func (m *model) deadLetter(c *DeadLetter) Result {
@@ -70,7 +75,8 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 	reached := routing.reached
 	for to := range reached {
 		for _, d := range history {
-			if d.reason == Rejected {
+			from := findFirst(m.queues, func(o *modelQueue) bool { return o.vhost == q.vhost && o.name == d.queue })
+			if d.reason == Rejected || d.reason == DeliveryLimit && m.takesDefaultLimit(from) {
 				break
 			}
 			if d.queue == to.name {
@@ -78,13 +84,14 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 			}
 		}
 	}
+	keep := q.keep || x.reason == DeliveryLimit && m.takesDefaultLimit(q)
 	for to := range reached {
-		if q.keep && to != q && !to.hasCapacity(1, len(body)) {
+		if keep && to != q && !to.hasCapacity(1, len(body)) {
 			return Result{Code: QueueFull}
 		}
 	}
 	routed := len(reached) + len(routing.delays)
-	if routed+len(routing.duplicate) == 0 && q.keep {
+	if routed+len(routing.duplicate) == 0 && keep {
 		return Result{Code: NotFound}
 	}
 	// Reuse the real encoder, which other tests cover.
@@ -92,7 +99,7 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 	m.delay(routing, &Publish{Exchange: "amq.fanout", RoutingKey: d.Key, Properties: d.Properties}, body)
 	maps.DeleteFunc(reached, func(to *modelQueue, _ bool) bool { return m.checkQueued(to, &c.Message) })
 	fresh := len(reached)
-	m.checked = q.keep
+	m.checked = keep
 	m.enqueue(reached, "amq.fanout", c.Message.RoutingKey, StripBCC(d.Properties), body, history, uint8(len(history)))
 	m.checked = false
 	m.recordRouted(routing, &c.Message, routed > 0 && fresh == len(reached))

@@ -1,6 +1,12 @@
 package fsm
 
-import "cmp"
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
+)
 
 // RabbitMQDefaultsParameter is a global parameter. If it is true, nodes without settings of their own
 // make queues classic by default, and read a dot in an MQTT topic as a slash. It is part of the state
@@ -11,6 +17,29 @@ const RabbitMQDefaultsParameter = "warren_rabbitmq_defaults"
 func (m *Machine) HasRabbitMQDefaults() bool {
 	value, _ := m.Parameter(0, "", RabbitMQDefaultsParameter)
 	return value == "true"
+}
+
+// DeliveryLimitParameter is a global parameter. It holds the delivery limit of the quorum queues that
+// have a dead-letter exchange and no limit of their own. That limit drops no message: its dead letters
+// stay until a queue accepts them, and may return to their queue like rejected ones.
+const DeliveryLimitParameter = "warren_default_delivery_limit"
+
+// takesDefaultLimit reports whether only DeliveryLimitParameter can limit the deliveries of q, which
+// may be nil.
+func (s *state) takesDefaultLimit(q *queue) bool {
+	return q != nil && q.rules.TakesDefaultLimit && s.featureLevel >= feature.DefaultDeliveryLimit
+}
+
+// deliveryLimit returns the number of failures that a message of q survives, or a negative number.
+func (s *state) deliveryLimit(q *queue) int64 {
+	if !s.takesDefaultLimit(q) || !q.rules.DeadLetter {
+		return q.rules.DeliveryLimit
+	}
+	value, _ := s.parameters.Get(0, "", DeliveryLimitParameter)
+	if limit, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64); err == nil {
+		return limit
+	}
+	return -1
 }
 
 // ApplyQueueDefaults writes the leader's own settings into a declaration that it is about to propose.

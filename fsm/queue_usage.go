@@ -16,7 +16,7 @@ type QueueUsage struct {
 	HeldInMemory Amount
 	Dying        Amount // awaits dead-lettering, and is not among the queue's messages
 
-	DeliveryLimit int64  // from the arguments, a policy or the queue type; negative for none
+	DeliveryLimit int64  // from the arguments, a policy or the default; negative for none
 	FirstUnheld   uint64 // sequence of the oldest message outside those runs; 0 if there is none
 	// DeadLetterAt is when that message expires and is dead-lettered, in Unix ms. It is 0 without a
 	// TTL or without a dead-letter exchange.
@@ -54,7 +54,7 @@ func (m *Machine) QueueUsage(number uint64, unacked []Run) (u QueueUsage) {
 	memory, stored := q.messages.MemoryUsage(), q.messages.Census()
 	u = QueueUsage{Created: q.created, Memory: memory.Contents + memory.Index, InMemory: Amount(stored.Cached),
 		Held: Amount(all), HeldInMemory: Amount(census.Cached), FirstUnheld: q.firstOutside(unacked),
-		Dying: Amount{q.messages.DyingLen(), q.messages.DyingBytes()}, DeliveryLimit: q.rules.DeliveryLimit}
+		Dying: Amount{q.messages.DyingLen(), q.messages.DyingBytes()}, DeliveryLimit: stateOf(m).deliveryLimit(q)}
 	if q.stream == nil {
 		u.ReadySince = q.messages.ReadySince(unacked)
 	}

@@ -108,6 +108,9 @@ func (s *state) checkEmpty(replace bool) Result {
 	if _, ok := s.parameters.Get(0, "", RabbitMQDefaultsParameter); ok && s.featureLevel >= feature.RabbitMQDefaults {
 		parameters--
 	}
+	if _, ok := s.parameters.Get(0, "", DeliveryLimitParameter); ok && s.featureLevel >= feature.DefaultDeliveryLimit {
+		parameters--
+	}
 	var found []string
 	for _, c := range []struct {
 		kind  string

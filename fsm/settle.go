@@ -32,7 +32,7 @@ func (s *state) requeue(q *queue, sequence uint64, kind SettleKind) {
 	if !separate { // also if the table is full
 		counts.Failures = requeues
 	}
-	if failed && q.rules.DeliveryLimit >= 0 && int64(counts.Failures) > q.rules.DeliveryLimit {
+	if limit := s.deliveryLimit(q); failed && limit >= 0 && int64(counts.Failures) > limit {
 		s.kill(q, sequence, DeliveryLimit)
 		s.counters.overDeliveryLimit++
 		return

@@ -319,6 +319,8 @@ func (r *stepRecorder) deathReason(q *queue, why Reason) string {
 		return "the queue has no dead-letter exchange"
 	case why == Expired && rules.TTL >= 0:
 		return fmt.Sprintf("message-ttl is %d ms", rules.TTL)
+	case why == DeliveryLimit && rules.TakesDefaultLimit:
+		return "the default delivery limit is exceeded"
 	case why == DeliveryLimit:
 		return fmt.Sprintf("delivery-limit is %d", rules.DeliveryLimit)
 	case why != MaxLength:

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/warrenmq/warren/cluster/loopback"
 	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
@@ -137,6 +139,36 @@ func TestRabbitMQsDefaultsBelongToTheData(t *testing.T) {
 	s.fromPage("", "POST", api+"restore", string(backup), 200, "")
 	s.ctl("await_startup", 0, "")
 	check("restored", "{}", "a.b/c")
+}
+
+func TestNewNodeLimitsDeliveriesLikeRabbitMQ(t *testing.T) {
+	t.Parallel()
+	s := newRabbitSite(t, "")
+	defer s.start()()
+	conn, ch := s.channel()
+	defer conn.Close()
+	_, err := ch.QueueDeclare("parked", true, false, false, false, nil)
+	must(t, err)
+	_, err = ch.QueueDeclare("work", true, false, false, false,
+		amqp.Table{"x-queue-type": "quorum", "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "parked"})
+	must(t, err)
+	jobs, err := ch.Consume("work", "", false, false, false, false, nil)
+	must(t, err)
+	parked, err := ch.Consume("parked", "", true, false, false, false, nil)
+	must(t, err)
+	must(t, ch.Publish("", "work", false, false, amqp.Publishing{Body: []byte("poison")}))
+	for deliveries := 0; deliveries < 100; deliveries++ {
+		select {
+		case d := <-jobs:
+			must(t, d.Reject(true))
+		case <-parked:
+			if deliveries != 21 {
+				t.Errorf("the job was dead-lettered after %d deliveries, want 21", deliveries)
+			}
+			return
+		}
+	}
+	t.Error("the job was not dead-lettered after 100 deliveries")
 }
 
 func TestConvertedSettingsKeepTheirMeaning(t *testing.T) {

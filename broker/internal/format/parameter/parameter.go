@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -47,6 +48,8 @@ func Check(component, name, value string) error {
 		return errors.New("a parameter's value must be JSON")
 	case component != "":
 		return checkValue(component, value)
+	case name == fsm.DeliveryLimitParameter && !isInteger(value):
+		return fmt.Errorf("%s must be an integer without quotes, such as 20, or -1 for no limit", name)
 	case name == ClusterName && !isLabel(Text(value)):
 		return fmt.Errorf("the cluster's name must be a string of 1 to %d bytes without control characters",
 			fsm.MaxNameBytes)
@@ -104,4 +107,9 @@ func Text(value string) (text string) {
 func isLabel(text string) bool {
 	return text != "" && len(text) <= fsm.MaxNameBytes && utf8.ValidString(text) &&
 		!strings.ContainsFunc(text, unicode.IsControl)
+}
+
+func isInteger(value string) bool {
+	_, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
+	return err == nil
 }

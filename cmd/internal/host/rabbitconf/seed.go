@@ -64,7 +64,8 @@ func (t *translator) seed(user, password string) {
 		Vhosts      []object    `json:"vhosts"`
 		Permissions []object    `json:"permissions,omitempty"`
 	}
-	document.Users, document.Parameters = []object{}, []parameter{{fsm.RabbitMQDefaultsParameter, []byte("true")}}
+	document.Users, document.Parameters = []object{}, []parameter{{fsm.RabbitMQDefaultsParameter, []byte("true")},
+		{fsm.DeliveryLimitParameter, []byte("20")}}
 	if e, ok := t.entries["cluster_name"]; ok {
 		name, _ := json.Marshal(e.value) // strings cannot fail
 		document.Parameters = append(document.Parameters, parameter{e.key, name})

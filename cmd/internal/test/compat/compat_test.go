@@ -122,6 +122,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkUnseen(t, n, level)
 	checkHeld(t, n, level)
 	checkEarlierTTL(t, n, level)
+	checkDefaultDeliveryLimit(t, n, level)
 	checkVhostSetup(t, n.Machine(), level)
 	checkWorkQueues(t, n, level)
 	checkRestoredBodies(t, n, level)

@@ -61,6 +61,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	writeRestore(t, binary, w)
 	writeRecovery(t, w, v)
 	writeEarlierTTL(t, w)
+	writeDefaultDeliveryLimit(t, w)
 	writeVhostSetup(t, w, v)
 	writeWorkQueues(t, w, v)
 	writeAnnotations(t, w, v)

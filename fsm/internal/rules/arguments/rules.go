@@ -13,6 +13,7 @@ type Rules struct {
 	RetainBytes       int64 // only for a stream: its x-max-length-bytes; -1 if none
 	Expires           int64 // ms without use after which the queue is deleted; -1 if never
 	DeliveryLimit     int64 // number of requeues that a message survives; -1 if unlimited
+	TakesDefaultLimit bool  // a quorum queue for which nothing sets DeliveryLimit, not even to -1
 	DeadLetter        bool  // the queue has a dead-letter exchange
 	DeadExchange      string
 	DeadKey           string
@@ -84,6 +85,7 @@ func (s *Settings) Rules() (r Rules) {
 	r.TTL = s.Integer("x-message-ttl")
 	r.Expires = s.Integer("x-expires")
 	r.DeliveryLimit = s.Integer("x-delivery-limit")
+	r.TakesDefaultLimit = quorum && table.Find(s.Arguments, "x-delivery-limit") == nil && s.fromPolicy("x-delivery-limit") == nil
 	r.Retry = s.Retry()
 	r.Delivery, r.DeliverAtHeader = s.delivery(r.Limited()), s.policyText("deliver-at-header")
 	r.DeadExchange, r.DeadLetter = s.Text("x-dead-letter-exchange")

@@ -25,6 +25,9 @@ const (
 // Rejected is the reason of a message that a consumer rejected. It ends cycle detection.
 const Rejected = "rejected"
 
+// DeliveryLimit is the reason of a message that has failed too often.
+const DeliveryLimit = "delivery_limit"
+
 // Message is a message before it is dead-lettered.
 type Message struct {
 	Exchange, RoutingKey string
@@ -84,10 +87,11 @@ func Record(p *Message, c *Cause) *Letter {
 }
 
 // WouldCycle reports whether the message was already dead-lettered from the queue and has not been
-// rejected since. Routing it there again would loop forever.
-func (d *Letter) WouldCycle(queue string) bool {
+// rejected since. Routing it there again would loop forever. Exceeding the delivery limit of a queue
+// counts as a rejection if hasDefaultLimit says so.
+func (d *Letter) WouldCycle(queue string, hasDefaultLimit func(queue string) bool) bool {
 	for _, e := range d.history[:d.Deaths] {
-		if e.reason == Rejected {
+		if e.reason == Rejected || e.reason == DeliveryLimit && hasDefaultLimit(e.queue) {
 			return false
 		}
 		if e.queue == queue {
