@@ -187,6 +187,7 @@ func (k *memberLink) Notify(lane uint64, n *link.Notice) {
 	s, ch := a.session, a.channels.Get(n.Channel)
 	switch {
 	case n.Kind == link.Close:
+		s.interrupted.CompareAndSwap(false, n.Interrupted)
 		a.close(n.Op)
 		return
 	case n.Kind == link.CloseChannel && ch != nil:

@@ -80,14 +80,14 @@ func (a *attachment) Cancelled(c Cancellation) {
 }
 
 // expired tells the holder that a channel's deliveries with the given ascending tags have been
-// requeued.
-func (a *attachment) expired(channel uint32, tags []uint64) {
+// requeued. The caller holds the channel's mu.
+func (a *attachment) expired(ch *Channel, tags []uint64) {
 	var runs []fsm.Run
 	for _, tag := range tags {
 		runs = link.AppendTag(runs, tag)
 	}
 	if len(runs) > 0 {
-		a.event(&link.Event{Kind: link.Expired, Channel: channel, Tags: runs})
+		a.event(&link.Event{Kind: link.Expired, Channel: ch.ID, Tags: runs, Timeout: ch.timedOut.Timeout})
 	}
 }
 

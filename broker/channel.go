@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/format/failure"
 	"github.com/warrenmq/warren/broker/internal/leader/browse"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/unacked"
@@ -49,7 +50,7 @@ type Receiver interface {
 // Cancellation describes a consumer that the broker cancelled on its own initiative.
 type Cancellation struct {
 	Channel     uint32
-	ConsumerTag string
+	ConsumerTag string // empty if the delivery of a get has timed out
 	Cause       Cause
 	Timeout     time.Duration // the exceeded timeout, if Cause is AckTimeout
 
@@ -64,6 +65,8 @@ const (
 	QueueGone   Cause = iota + 1 // the queue was deleted
 	AckTimeout                   // a delivery was not settled in time and has been requeued
 	ReadRevoked                  // the user may no longer read the queue
+
+	readerGone // the consumer cannot continue under a new leader, as after a reset of its cursor
 )
 
 // Channel is the protocol-independent part of a client channel: its delivery tags, prefetch counts
@@ -91,7 +94,8 @@ type Channel struct {
 	consumers   smallmap.Map[string, *consumer]
 	replies     replyConsumer
 	prefetch    uint32        // prefetch count for new consumers
-	minTimeout  time.Duration // shortest ack timeout of any consumer so far; 0 if none
+	minTimeout  time.Duration // shortest ack timeout of any consumer or get so far; 0 if none
+	timedOut    failure.TimedOut
 	mode        Mode
 	ticket      *ticket  // nil until a delivery has one
 	seen        *[]Range // nil unless ListSeen was called
@@ -203,7 +207,10 @@ func (ch *Channel) Get(ctx context.Context, queue string, autoAck bool,
 func (ch *Channel) getOnce(ctx context.Context, d *dispatch.Dispatcher, autoAck bool,
 	answer func(*Delivery, uint64)) (dispatch.GetResult, error) {
 	s, l := ch.session, ch.session.leadership
-	closed := false
+	closed, timeout := false, time.Duration(0)
+	if !autoAck {
+		timeout = l.ackTimeout(d.Queue().Number, 0)
+	}
 	r, err := d.Get(ctx, ch.window, s.receiver.Full, func(m *fsm.Message, q fsm.QueueInfo, delivered uint64) {
 		ch.mu.Lock()
 		defer ch.mu.Unlock()
@@ -216,6 +223,7 @@ func (ch *Channel) getOnce(ctx context.Context, d *dispatch.Dispatcher, autoAck 
 			d.Settle(s.submissions, fsm.Acknowledge, nil, m.Sequence)
 		} else {
 			ch.unacked.Add(unacked.Delivery{Tag: ch.lastTag, Dispatcher: d, Sequence: m.Sequence, Since: l.age()})
+			ch.noteTimeout(timeout)
 		}
 		ready := q.Messages - min(q.Messages, l.queues.ReportedUnacked(q, delivered))
 		s.stats.deliveries.Add(1)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/leader/clientsession"
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/broker/internal/limit/quota"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/native"
@@ -12,7 +13,7 @@ import (
 
 // The reasons for which a client's report is refused.
 const (
-	reasonNoRecord = "the cluster does not know the session: its connection broke under the same leader, " +
+	reasonNoRecord = "the cluster does not know the session: its connection was closed under the same leader, " +
 		"the client was away for over 15 s, its login has changed, all nodes have restarted, " +
 		"or the previous leader was not yet upgraded"
 	reasonClientLate = "the client reached the new leader too late to keep its deliveries"
@@ -28,8 +29,8 @@ func (s *Session) Resume(ctx context.Context, f *native.Resume, answer func(*nat
 	if s.record.Load() != nil {
 		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a connection may send resume only once")
 	}
-	if err := clientsession.CheckReport(f, maxChannels-1, maxConsumers); err != nil {
-		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid report: %v", err)
+	if err := checkReport(f); err != nil {
+		return err
 	}
 	mayRead, err := s.resumableQueues(f)
 	if err != nil {
@@ -61,8 +62,18 @@ func (s *Session) Resume(ctx context.Context, f *native.Resume, answer func(*nat
 	} else if channels = l.adoptClient(s, review.Channels, sources); late {
 		response.Reason = reasonClientLate
 	}
+	if l.context.Err() != nil { // the response may only reflect that
+		return proposer.NotLeaderError()
+	}
 	answer(response, channels)
 	record.Renew(review.Kept, func() { l.start(func() { l.clients.absent.Returned(former.Put) }) })
+	return nil
+}
+
+func checkReport(f *native.Resume) error {
+	if err := clientsession.CheckReport(f, maxChannels-1, maxConsumers); err != nil {
+		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid report: %v", err)
+	}
 	return nil
 }
 
@@ -115,8 +126,7 @@ func (l *leadership) adoptClient(s *Session, states []link.ChannelState,
 	sources map[uint64]*clientsession.Source) (channels []*Channel) {
 	t := &adoption{leadership: l, queues: map[uint64]*adoptedQueue{}, sources: sources}
 	for i := range states {
-		ch, _ := t.addChannel(s, &states[i])
-		channels = append(channels, ch)
+		channels = append(channels, t.addChannel(s, &states[i]))
 	}
 	t.transfer()
 	t.finish(nil)

@@ -158,12 +158,18 @@ func unackedQueues(channels []*Channel) map[uint64]bool {
 	return queues
 }
 
-// Suspend is Session.Close for a node that is shutting down. If the client can resume the session,
+// Interrupt is Session.Close for a connection that Warren has ended. Its deliveries use no attempt.
+func (s *Session) Interrupt() {
+	s.interrupted.Store(true)
+	s.Close()
+}
+
+// Suspend is Session.Interrupt for a node that is shutting down. If the client can resume the session,
 // it leaves the session's queues and deliveries to the next leader.
 func (s *Session) Suspend() {
 	l := s.leadership
 	if s.record.Load() == nil || l.isClosed() {
-		s.Close()
+		s.Interrupt()
 		return
 	}
 	for _, ch := range s.listChannels() {

@@ -257,15 +257,6 @@ func (ch *Channel) newConsumer(d *dispatch.Dispatcher, want Consumer, id uint64)
 	return c
 }
 
-// noteTimeout records that the channel has a consumer with the given acknowledgement timeout. The
-// caller holds mu.
-func (ch *Channel) noteTimeout(timeout time.Duration) {
-	if timeout > 0 && (ch.minTimeout == 0 || timeout < ch.minTimeout) {
-		ch.minTimeout = timeout
-		ch.session.leadership.hasTimeouts.Store(true)
-	}
-}
-
 // checkNewConsumer returns an error if the channel cannot add a consumer with the given tag. The
 // caller holds mu.
 func (ch *Channel) checkNewConsumer(tag string) error {
@@ -339,13 +330,53 @@ func (ch *Channel) Cancel(ctx context.Context, tag string) error {
 	return ch.session.submissions.WaitFor(ctx, ch.session.leave(c))
 }
 
+// CancelAndRelease is like Cancel, but also requeues the consumer's deliveries as unseen.
+func (ch *Channel) CancelAndRelease(ctx context.Context, tag string) error {
+	ch.mu.Lock()
+	c := ch.consumers.Get(tag)
+	ch.mu.Unlock()
+	if c != nil {
+		ch.release([]*consumer{c}, func(e unacked.Delivery) bool { return e.Consumer == &c.Consumer },
+			"the consumer stopped before the application saw the message")
+	}
+	return ch.session.Settled(ctx)
+}
+
+// release cancels consumers, and requeues the matching deliveries as unseen. The requeues come first,
+// so that the next active consumer starts with those messages.
+func (ch *Channel) release(consumers []*consumer, matches func(unacked.Delivery) bool, reason string) {
+	var tags []uint64
+	var released unacked.Set
+	ch.mu.Lock()
+	for _, c := range consumers {
+		ch.removeConsumer(c)
+	}
+	for e := range ch.unacked.All {
+		if matches(e) {
+			tags = append(tags, e.Tag)
+		}
+	}
+	for _, tag := range tags {
+		ch.unacked.Take(tag, tag, released.Add)
+	}
+	ch.mu.Unlock()
+	for _, t := range released.Groups {
+		ch.traceRequeue(&t, reason)
+		t.Settler.Settle(ch.session.submissions, ch.allowedKind(fsm.Unseen), t.Consumers(), t.Sequences()...)
+	}
+	for _, c := range consumers {
+		ch.session.leave(c)
+	}
+}
+
 // notifyCancelled tells the client that a consumer was cancelled. It does nothing on a closed
-// channel, whose number the client may have reused.
+// channel, whose number the client may have reused, or after the leadership has ended, which makes
+// every queue look deleted.
 func (ch *Channel) notifyCancelled(c *consumer, why Cancellation) {
 	why.Channel, why.ConsumerTag, why.consumer = ch.ID, c.tag, c.id
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	if !ch.closed {
+	if !ch.closed && ch.session.leadership.context.Err() == nil {
 		ch.session.receiver.Cancelled(why)
 	}
 }
@@ -366,77 +397,4 @@ func (ch *Channel) dropConsumer(c *consumer) bool {
 	known := ch.consumers.Get(c.tag) == c && !ch.closed
 	ch.removeConsumer(c)
 	return known
-}
-
-// ackTimeout returns the acknowledgement timeout for a consumer of the queue: the consumer's own,
-// else the queue's, else the broker's. Zero means no timeout.
-func (l *leadership) ackTimeout(queue uint64, own time.Duration) time.Duration {
-	if own > 0 {
-		return own
-	}
-	if ms, ok := l.machine.ConsumerTimeout(queue); ok {
-		return time.Duration(min(ms, maxAckTimeout.Milliseconds())) * time.Millisecond
-	}
-	return l.consumerTimeout
-}
-
-// expireDeliveries requeues the deliveries on all channels whose acknowledgement timeout has
-// passed. Its cost is linear in the number of channels and overdue deliveries.
-func (l *leadership) expireDeliveries() {
-	if !l.hasTimeouts.Load() {
-		return
-	}
-	now := l.age()
-	for _, s := range l.listSessions() {
-		for _, ch := range s.listChannels() {
-			ch.expire(now)
-		}
-	}
-}
-
-// expire requeues overdue deliveries and cancels their consumers. Outstanding deliveries are
-// ordered by age, so the scan stops at the first one younger than the channel's shortest timeout.
-func (ch *Channel) expire(now time.Duration) {
-	var late unacked.Set
-	ch.mu.Lock()
-	if ch.minTimeout == 0 || ch.closed {
-		ch.mu.Unlock()
-		return
-	}
-	var tags []uint64
-	for e := range ch.unacked.All {
-		c := consumerOf(e.Consumer)
-		if c == nil || c.timeout == 0 || c.AutoAck {
-			continue
-		}
-		if now-e.Since < ch.minTimeout {
-			break
-		}
-		if now-e.Since >= c.timeout {
-			tags = append(tags, e.Tag)
-		}
-	}
-	for _, tag := range tags {
-		ch.unacked.Take(tag, tag, late.Add)
-	}
-	if a := ch.session.attachment; a != nil {
-		a.expired(ch.ID, tags)
-	}
-	ch.mu.Unlock()
-	var gone []*consumer
-	for e := range late.All {
-		if c := consumerOf(e.Consumer); ch.dropConsumer(c) {
-			gone = append(gone, c)
-		}
-	}
-	// Requeue the deliveries before removing the consumers. The next single active consumer then
-	// waits for the requeues, which preserves message order.
-	for _, t := range late.Groups {
-		ch.traceRequeue(&t, "the acknowledgement timed out")
-		t.Settler.Settle(ch.session.submissions, ch.abandonedKind(), t.Consumers(), t.Sequences()...)
-	}
-	for _, c := range gone {
-		ch.session.leave(c)
-		ch.notifyCancelled(c, Cancellation{Cause: AckTimeout, Timeout: c.timeout})
-	}
 }

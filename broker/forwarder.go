@@ -17,10 +17,10 @@ func (c *Client) isForwarder() bool {
 }
 
 // abandonedKind returns how to requeue deliveries that the client has not settled. No application
-// has seen those of a forwarder, so they use no attempt and no backoff, as far as the feature level
-// allows.
+// has seen those of a forwarder, and none has failed at those of an interrupted session. Both use no
+// attempt and no backoff, as far as the feature level allows.
 func (ch *Channel) abandonedKind() fsm.SettleKind {
-	if ch.session.Client.isForwarder() {
+	if ch.session.interrupted.Load() || ch.session.Client.isForwarder() {
 		return ch.allowedKind(fsm.Unseen)
 	}
 	return fsm.Return

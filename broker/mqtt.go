@@ -168,7 +168,7 @@ func (l *leadership) endDisplaced(list []fsm.Displaced) {
 		if s != nil && d.Deleted {
 			s.end("an operator has deleted the MQTT session")
 		} else if s != nil {
-			s.end(link.TakenOver)
+			s.terminate(link.TakenOver, false) // its client has usually crashed
 		}
 	}
 }

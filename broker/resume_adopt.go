@@ -100,9 +100,8 @@ func (l *leadership) rebuild(sessions []resumed) *adoption {
 		s.handling.Lock()
 		for i := range s.state.Channels {
 			if state := &s.state.Channels[i]; !s.released {
-				ch, expired := t.addChannel(s.session, state)
+				ch := t.addChannel(s.session, state)
 				s.channels.Set(ch.ID, &attachedChannel{Channel: ch, refused: state.Refused})
-				s.expired(ch.ID, expired)
 			}
 		}
 	}
@@ -126,8 +125,10 @@ func (t *adoption) finish(sessions []resumed) {
 			unchecked[vhost] = append(unchecked[vhost], c.consumer)
 		}
 		switch {
-		case c.queue.deleted || c.gone:
+		case c.queue.deleted:
 			ch.cancelConsumer(c.consumer, Cancellation{Cause: QueueGone})
+		case c.gone:
+			ch.cancelConsumer(c.consumer, Cancellation{Cause: readerGone})
 		case c.timedOut:
 			ch.cancelConsumer(c.consumer, Cancellation{Cause: AckTimeout, Timeout: c.timeout})
 		}
@@ -154,9 +155,9 @@ func (t *adoption) queue(number uint64) *adoptedQueue {
 	return q
 }
 
-// addChannel opens a channel as a report describes it. expired lists the tags of the deliveries that
-// have been requeued.
-func (t *adoption) addChannel(s *Session, state *link.ChannelState) (ch *Channel, expired []uint64) {
+// addChannel opens a channel as a report describes it, and tells a holder which of its deliveries have
+// been requeued.
+func (t *adoption) addChannel(s *Session, state *link.ChannelState) (ch *Channel) {
 	l := t.leadership
 	s.countObject(quota.Channel(), 1)
 	s.mu.Lock()
@@ -178,18 +179,22 @@ func (t *adoption) addChannel(s *Session, state *link.ChannelState) (ch *Channel
 		consumers[resumed[i].id] = &resumed[i].Consumer
 		resumed[i].addTo(ch, &state.Consumers[i])
 	}
-	timedOut := map[uint64]bool{}
+	var expired []uint64
+	timedOut, timeoutOf := map[uint64]bool{}, ch.timeoutsOf()
 	now, since := l.age(), time.Duration(-1<<63)
 	for i, h := range state.Holdings {
+		q, c := t.queues[h.Queue], consumers[h.Consumer]
+		e := unacked.Delivery{Tag: h.Tag, Dispatcher: q.dispatcher, Consumer: c, Sequence: h.Sequence}
 		if counts[i] >= 0 && counts[i] != int64(h.Count) { // the message has been requeued
 			if h.State == link.Unacked {
 				expired, timedOut[h.Consumer] = append(expired, h.Tag), true
+				ch.timedOut.Add(h.Tag, timeoutOf(e))
 			}
 			continue
 		}
-		q, c := t.queues[h.Queue], consumers[h.Consumer]
 		since = max(since, now-h.Age) // outstanding deliveries must be ordered by age
-		e := unacked.Delivery{Tag: h.Tag, Dispatcher: q.dispatcher, Consumer: c, Sequence: h.Sequence, Since: since}
+		e.Since = since
+		ch.noteTimeout(timeoutOf(e))
 		if h.State == link.Uncommitted {
 			ch.addReserved(e)
 		} else {
@@ -212,7 +217,10 @@ func (t *adoption) addChannel(s *Session, state *link.ChannelState) (ch *Channel
 			t.consumers = append(t.consumers, c)
 		}
 	}
-	return ch, expired
+	if a := s.attachment; a != nil {
+		a.expired(ch, expired)
+	}
+	return ch
 }
 
 // addTo adds the consumer to its channel. One that is leaving, retired or gone receives nothing. The

@@ -83,6 +83,8 @@ type Session struct {
 	// resuming is set while the session, its channels and its consumers are rebuilt after a leader
 	// change. They are then neither reported nor counted as new.
 	resuming atomic.Bool
+	// interrupted is set if the session ends through no fault of its client. See abandonedKind.
+	interrupted atomic.Bool
 
 	consumers     atomic.Int64  // consumers on all channels
 	streamUnacked atomic.Int64  // see dispatch.Consumer
@@ -123,8 +125,11 @@ func (s *Session) Reason() string {
 	return s.reason
 }
 
-// end ends the session. With a reason, a resumable session does not resume.
-func (s *Session) end(reason string) {
+// end ends the session on the broker's initiative. With a reason, a resumable session does not resume.
+func (s *Session) end(reason string) { s.terminate(reason, reason != "") }
+
+// terminate is end. Unless interrupted is set, the session's deliveries count as failed.
+func (s *Session) terminate(reason string, interrupted bool) {
 	var forced []proposer.Submission
 	if s.attachment != nil && reason != "" {
 		forced = submissionsOf(forcedEnd(s.machine, s.ID, s.attachment.link.member.server))
@@ -133,6 +138,7 @@ func (s *Session) end(reason string) {
 	first := !s.closed
 	if first {
 		s.closed, s.reason = true, reason
+		s.interrupted.CompareAndSwap(false, interrupted)
 		if forced != nil { // before anything reacts to the end, such as by requeuing deliveries
 			_ = s.submissions.Submit(context.Background(), false, forced...)
 		}

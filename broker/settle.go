@@ -15,11 +15,6 @@ import (
 // Range is an inclusive range of delivery tags.
 type Range struct{ From, To uint64 }
 
-// unknownTag returns AMQP's error for a tag that is not outstanding.
-func unknownTag(tag uint64) error {
-	return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - unknown delivery tag %d", tag)
-}
-
 // take removes the deliveries that an AMQP acknowledgement names: tag and, with multiple, all
 // earlier ones. Tag 0 with multiple names all of them. If tag is not outstanding, nothing is
 // removed. The deliveries count against the prefetch limits until ReleaseCredit is called. The
@@ -33,7 +28,7 @@ func (ch *Channel) take(tag uint64, multiple bool, into *unacked.Set) error {
 	case tag == 0 && multiple:
 		to = math.MaxUint64
 	case tag == 0 || !ch.unacked.Has(tag):
-		return unknownTag(tag)
+		return ch.timedOut.Refuse(ch.ID, tag)
 	}
 	ch.unacked.Take(from, to, into.Add)
 	return nil
@@ -62,7 +57,7 @@ func (ch *Channel) takeRanges(ranges []Range, into *unacked.Set) (unknown []Rang
 	for _, r := range ranges {
 		next = r.From
 		if r.To < r.From || r.To > ch.lastTag || ch.unacked.Take(r.From, r.To, found) == 0 {
-			err = unknownTag(r.To)
+			err = ch.timedOut.Refuse(ch.ID, r.To)
 		}
 		miss(r.To)
 	}
@@ -97,9 +92,9 @@ func creditedLater(kind fsm.SettleKind, g *unacked.Group) []*dispatch.Consumer {
 }
 
 // SettleTag acknowledges, rejects or requeues a delivery and, with multiple, all earlier
-// outstanding ones. Tag 0 with multiple settles all of them and never fails. A tag that is not
-// outstanding fails with PreconditionFailed and settles nothing. SettleTag does not wait for the
-// log; use Session.Settled to wait.
+// outstanding ones. Tag 0 with multiple settles all of them and never fails. A delivery that has
+// timed out is skipped. Any other tag that is not outstanding fails with PreconditionFailed and
+// settles nothing. SettleTag does not wait for the log; use Session.Settled to wait.
 func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) error {
 	if !multiple {
 		return ch.settleOne(kind, tag)
@@ -108,6 +103,10 @@ func (ch *Channel) SettleTag(kind fsm.SettleKind, tag uint64, multiple bool) err
 	defer t.Recycle()
 	ch.mu.Lock()
 	err := ch.take(tag, true, t)
+	if err != nil && ch.timedOut.Has(tag) {
+		ch.unacked.Take(0, tag, t.Add)
+		err = nil
+	}
 	if releasesCreditEarly(kind) {
 		t.ReleaseCredit()
 	}
@@ -123,8 +122,11 @@ func (ch *Channel) settleOne(kind fsm.SettleKind, tag uint64) error {
 	var found unacked.Delivery
 	ch.mu.Lock()
 	if ch.unacked.Take(tag, tag, func(e unacked.Delivery) { found = e }) == 0 {
-		ch.mu.Unlock()
-		return unknownTag(tag)
+		defer ch.mu.Unlock()
+		if ch.timedOut.Has(tag) {
+			return nil
+		}
+		return ch.timedOut.Refuse(ch.ID, tag)
 	}
 	var later []*dispatch.Consumer
 	if c := found.Consumer; c != nil && releasesCreditEarly(kind) {

@@ -306,7 +306,7 @@ func (t *transaction) restore() {
 	for i, ch := range t.owners {
 		for _, p := range t.settled[i].Groups {
 			if closed[ch] {
-				p.Settler.Settle(ch.session.submissions, fsm.Return, nil, p.Sequences()...)
+				p.Settler.Settle(ch.session.submissions, ch.abandonedKind(), nil, p.Sequences()...)
 			}
 		}
 	}

@@ -91,5 +91,5 @@ func (s *Session) Unfinished(bytes int64) { s.uploads.Buffered.Add(bytes) }
 // evict ends a session whose incomplete messages use memory that other clients need.
 func (s *Session) evict(reason string) {
 	s.log.Warn("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
-	s.end(reason)
+	s.terminate(reason, false)
 }

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"sync"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -27,8 +28,10 @@ type channel struct {
 	closeSent bool
 
 	mu              sync.Mutex
-	deleting        bool     // a queue.delete is in progress; guarded by mu
-	deferredCancels []string // consumers whose basic.cancel is sent after the queue.delete reply; guarded by mu
+	deleting        bool        // a queue.delete is in progress; guarded by mu
+	deferredCancels []string    // consumers whose basic.cancel is sent after the queue.delete reply; guarded by mu
+	unreplaced      int         // see awaitReplacement; guarded by mu
+	replacement     *time.Timer // likewise
 }
 
 // openChannel handles channel.open.

@@ -21,6 +21,7 @@ func (c *channel) consume(ctx context.Context, m *amqp091.BasicConsume) error {
 		_, err := c.ConsumeReplies(m.ConsumerTag, started)
 		return err
 	}
+	c.noteReplacement()
 	queue, err := c.resolveQueue(m.Queue)
 	if err != nil {
 		return err

@@ -82,33 +82,3 @@ func (n *connection) deliveryProperties(d *broker.Delivery) amqp091.PropertyByte
 	}
 	return properties
 }
-
-// Cancelled tells the client that the broker cancelled a consumer. It must act before it returns,
-// because the channel number may be reused afterwards.
-func (n *connection) Cancelled(cancelled broker.Cancellation) {
-	c := n.findChannel(uint16(cancelled.Channel))
-	switch {
-	case c == nil:
-	case n.peer.cancelNotify:
-		if !c.deferCancel(cancelled.ConsumerTag) {
-			c.send(&amqp091.BasicCancel{ConsumerTag: cancelled.ConsumerTag, NoWait: true})
-		}
-	case cancelled.Cause == broker.ReadRevoked:
-		c.Abort(amqp091.Errorf(amqp091.AccessRefused, 0, "user '%s' may no longer read the queue of consumer '%s'",
-			n.peer.identity.Name, cancelled.ConsumerTag))
-	case cancelled.Cause == broker.AckTimeout:
-		c.Abort(amqp091.Errorf(amqp091.PreconditionFailed, 0, "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms. "+
-			"This timeout value can be configured, see consumers doc guide to learn more", c.number, cancelled.Timeout.Milliseconds()))
-	}
-}
-
-// deferCancel postpones a consumer's basic.cancel until the channel's queue.delete has been
-// answered. It returns false if no queue.delete is in progress.
-func (c *channel) deferCancel(tag string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.deleting {
-		c.deferredCancels = append(c.deferredCancels, tag)
-	}
-	return c.deleting
-}

@@ -27,6 +27,7 @@ type clientInfo struct {
 	name               string
 	properties         []byte // client properties, as an encoded field table
 	cancelNotify       bool   // the client accepts basic.cancel from the server
+	skipsCancel        bool   // see the function
 	blockedNotify      bool   // the client accepts connection.blocked
 	loginFailureNotify bool   // the client accepts connection.close after a failed login
 	reservedHeaders    bool   // the client forwards messages, and needs their reserved headers
@@ -201,7 +202,10 @@ func (c *clientInfo) parseProperties(properties amqp091.Table) {
 			c.name = amqp091.ShortText(string(name))
 		}
 	}
-	v, _ := properties.Lookup("capabilities")
+	v, _ := properties.Lookup("product")
+	product, _ := v.Text()
+	c.skipsCancel = skipsCancel(string(product))
+	v, _ = properties.Lookup("capabilities")
 	capabilities, _ := v.Table()
 	supports := func(name string) bool {
 		v, _ := capabilities.Lookup(name)

@@ -46,6 +46,7 @@ type backendSession interface {
 	watch(c *Conn, changed func())
 	Reason() string
 	Close()
+	Interrupt()
 
 	// permitPublish checks the user's permission to publish a message. It may block.
 	permitPublish(exchange, routingKey string, properties []byte) error

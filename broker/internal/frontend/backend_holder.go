@@ -42,6 +42,8 @@ func (s holderSession) permitPublish(exchange, routingKey string, properties []b
 
 func (s holderSession) watch(_ *Conn, changed func()) { holder.Watch(s.Session, changed) }
 
+func (s holderSession) Interrupt() { holder.Interrupt(s.Session) }
+
 func (s holderSession) sendSettlements() { holder.SendSettlements(s.Session) }
 
 type holderChannel struct{ *holder.Channel }

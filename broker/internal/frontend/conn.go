@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
@@ -47,6 +48,8 @@ type Conn struct {
 	cancel  context.CancelFunc
 	written chan struct{}  // closed when the writer has finished
 	work    sync.WaitGroup // all goroutines but the reader
+
+	stopping atomic.Bool // the node is being stopped or drained
 
 	// Only the reader uses these fields.
 	session       *Session        // nil until Open
@@ -123,6 +126,9 @@ func (c *Conn) FinishHandshake(idleTimeout time.Duration) {
 	c.reads.SetIdleTimeout(idleTimeout)
 	c.options.Broker.Greeted(c.socket.Conn)
 }
+
+// SetIdleTimeout changes the argument of FinishHandshake.
+func (c *Conn) SetIdleTimeout(d time.Duration) { c.reads.SetIdleTimeout(d) }
 
 // ResumeReads allows reads for a closing handshake, also after a failure, until the timeout.
 func (c *Conn) ResumeReads(timeout time.Duration) {
@@ -235,6 +241,20 @@ func (c *Conn) HasCertificateUser() bool {
 	return secure != nil && secure.User != ""
 }
 
+// RelayFailed reports whether the connection has broken between this node and one that relays it,
+// although the client has not closed it.
+func (c *Conn) RelayFailed() bool {
+	relayed, ok := c.socket.Conn.(interface{ RelayFailed() bool })
+	return ok && relayed.RelayFailed()
+}
+
+// Abort cancels the connection's context and closes its socket. It does not block.
+func (c *Conn) Abort() {
+	c.cancel()
+	c.reads.Interrupt()
+	c.Go(func() { _ = c.socket.Close() })
+}
+
 // CountRefusal counts a request that was answered with an error, in the node's statistics.
 func (c *Conn) CountRefusal() { c.options.Broker.Refused() }
 
@@ -283,6 +303,7 @@ func (c *Conn) interrupt(failure error) {
 
 func (c *Conn) shutDown() {
 	if !c.options.EndsWithOutput {
+		c.stopping.Store(true)
 		c.interrupt(errorf(Forced, "broker forced connection closure with reason 'shutdown'"))
 	}
 }

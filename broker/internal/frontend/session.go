@@ -132,7 +132,11 @@ func (s *Session) Interrupted() bool { return s.interrupted.Load() }
 // session ends first; a leader then cleans up on its own.
 func (s *Session) Close() error {
 	s.closed = true
-	s.backend.Close()
+	if s.conn.stopping.Load() {
+		s.backend.Interrupt()
+	} else {
+		s.backend.Close()
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), cleanupTimeout)
 	defer cancel()
 	if s.backend.Settled(ctx) != nil {

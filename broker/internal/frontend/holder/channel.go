@@ -4,8 +4,10 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/format/failure"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/limit/smallmap"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // Channel is a channel of a resumable session. Unless stated otherwise, its methods are those of
@@ -20,6 +22,7 @@ type Channel struct {
 	settings  link.Settings
 	lastTag   uint64
 	unacked   unacked
+	timedOut  failure.TimedOut
 	taken     map[uint64]delivery             // settled in an uncommitted transaction, by tag
 	consumers smallmap.Map[uint64, *consumer] // by ID
 	byTag     smallmap.Map[string, *consumer]
@@ -159,5 +162,28 @@ func (ch *Channel) cancelled(e *link.Event) {
 	if !ch.closed && !c.Leaving {
 		ch.session.receiver.Cancelled(broker.Cancellation{Channel: ch.number, ConsumerTag: c.Consumer.Tag,
 			Cause: broker.Cause(e.Cause), Timeout: e.Timeout})
+	}
+}
+
+// ExpiryWatcher is a receiver with one channel that learns of each delivery whose acknowledgement has
+// timed out, also if its consumer has ended.
+type ExpiryWatcher interface {
+	Expired(tag uint64)
+}
+
+// expired handles the event link.Expired. The caller holds the session's mu.
+func (ch *Channel) expired(e *link.Event) {
+	w, _ := ch.session.receiver.(ExpiryWatcher)
+	polled := false
+	ch.unacked.removeLeaderTags(e.Tags, func(d delivery) {
+		d.consumer.settled(fsm.Return, d.sequence)
+		ch.timedOut.Add(d.tag, e.Timeout)
+		polled = polled || d.consumer == nil
+		if w != nil {
+			w.Expired(d.tag)
+		}
+	})
+	if polled && !ch.closed {
+		ch.session.receiver.Cancelled(broker.Cancellation{Channel: ch.number, Cause: broker.AckTimeout, Timeout: e.Timeout})
 	}
 }

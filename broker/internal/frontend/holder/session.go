@@ -180,7 +180,12 @@ func (s *Session) Reason() string {
 }
 
 // Close closes the channels and ends the session. Settled waits until that is applied.
-func (s *Session) Close() {
+func (s *Session) Close() { s.close(false) }
+
+// Interrupt is broker.Session.Interrupt. It is no method, because those are public.
+func Interrupt(s *Session) { s.close(true) }
+
+func (s *Session) close(interrupted bool) {
 	s.mu.Lock()
 	channels := slices.Collect(s.channels.Values())
 	s.mu.Unlock()
@@ -192,7 +197,7 @@ func (s *Session) Close() {
 	for ch := range s.channels.Values() {
 		ch.markClosed()
 	}
-	s.pushNotice(&link.Notice{Kind: link.Close})
+	s.pushNotice(&link.Notice{Kind: link.Close, Interrupted: interrupted})
 	s.closing, s.closedAt = true, time.Now()
 	s.mu.Unlock()
 	s.flush()
@@ -263,8 +268,7 @@ func (s *Session) handleEvent(e *link.Event) {
 	case e.Kind == link.Activity:
 		ch.reportActivity(e)
 	case e.Kind == link.Expired:
-		w, _ := s.receiver.(ExpiryWatcher)
-		ch.unacked.removeLeaderTags(e.Tags, w)
+		ch.expired(e)
 	case e.Kind == link.Skipped:
 		ch.consumers.Get(e.Number).skippedTo(e.Next)
 	case e.Kind == link.Restamped && ch.consumers.Get(e.Number) != nil:

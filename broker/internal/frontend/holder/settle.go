@@ -2,9 +2,7 @@ package holder
 
 import (
 	"context"
-	"fmt"
 
-	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/fsm"
@@ -25,8 +23,7 @@ func (ch *Channel) take(tag uint64, multiple bool, found func(delivery)) error {
 		last, ok = ch.unacked.take(tag)
 	}
 	if !ok {
-		return &broker.Error{Code: fsm.PreconditionFailed,
-			Message: fmt.Sprintf("PRECONDITION_FAILED - unknown delivery tag %d", tag)}
+		return ch.timedOut.Refuse(ch.number, tag)
 	}
 	if multiple {
 		ch.unacked.takeUpTo(tag, found)
@@ -48,7 +45,15 @@ func BatchSettlement(ch *Channel, kind fsm.SettleKind, tag uint64, multiple bool
 	s := ch.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return ch.take(tag, multiple, func(d delivery) { ch.pushSettlement(kind, false, d) })
+	settle := func(d delivery) { ch.pushSettlement(kind, false, d) }
+	err := ch.take(tag, multiple, settle)
+	if err == nil || !ch.timedOut.Has(tag) {
+		return err
+	}
+	if multiple && !ch.closed {
+		ch.unacked.takeUpTo(tag, settle)
+	}
+	return nil
 }
 
 // ReportWithheld tells traces why the client has not consumed deliveries. It precedes their settlement.

@@ -86,24 +86,14 @@ func (u *unacked) takeUpTo(last uint64, found func(delivery)) {
 	u.compactIfSparse()
 }
 
-// ExpiryWatcher is a receiver with one channel that learns of each delivery whose acknowledgement has
-// timed out, also if its consumer has ended.
-type ExpiryWatcher interface {
-	Expired(tag uint64)
-}
-
 // removeLeaderTags removes the deliveries that the leader has requeued, whose leader's tags are in
-// ascending runs. w may be nil.
-func (u *unacked) removeLeaderTags(runs []fsm.Run, w ExpiryWatcher) {
+// ascending runs, and calls found for each.
+func (u *unacked) removeLeaderTags(runs []fsm.Run, found func(delivery)) {
 	for i := range u.list {
 		d := &u.list[i]
 		n, _ := slices.BinarySearchFunc(runs, d.leaderTag, func(r fsm.Run, tag uint64) int { return cmp.Compare(r.To, tag) })
 		if !d.removed && n < len(runs) && runs[n].From <= d.leaderTag {
-			d.consumer.settled(fsm.Return, d.sequence)
-			u.remove(i)
-			if w != nil {
-				w.Expired(d.tag)
-			}
+			found(u.remove(i))
 		}
 	}
 	u.compactIfSparse()

@@ -62,7 +62,8 @@ func TestUnackedBehavesLikeAMap(t *testing.T) {
 			},
 			"expire": func(t *rapid.T) {
 				from := anyTag(t)
-				u.removeLeaderTags([]fsm.Run{{From: 2 * from, To: 2 * (from + 1)}, {From: 2 * (from + 3), To: 2 * (from + 3)}}, nil)
+				u.removeLeaderTags([]fsm.Run{{From: 2 * from, To: 2 * (from + 1)}, {From: 2 * (from + 3), To: 2 * (from + 3)}},
+					func(delivery) {})
 				maps.DeleteFunc(held, func(tag uint64, _ bool) bool { return tag == from || tag == from+1 || tag == from+3 })
 			},
 			"trim": func(*rapid.T) { u.trim() },

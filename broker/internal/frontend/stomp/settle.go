@@ -28,9 +28,9 @@ func (n *connection) settle(f *frame.Frame) error {
 	covered := n.cumulative.take(last)
 	n.mu.Unlock()
 	receipt := receiptOf(f)
-	unknown := func(error) error {
-		return attribute(fatal("precondition_failed", "PRECONDITION_FAILED - unknown delivery tag %d: the message is "+
-			"already acknowledged, its acknowledgement has timed out, or its subscription has ack:auto", last), receipt)
+	unknown := func(err error) error {
+		return attribute(fatal("precondition_failed", "%v: the message is "+
+			"already acknowledged, its acknowledgement has timed out, or its subscription has ack:auto", err), receipt)
 	}
 	if t != nil {
 		t.settled = append(t.settled, covered)

@@ -11,7 +11,7 @@ type NoticeKind uint8
 
 // The kinds of notices, with the fields of Notice that each uses.
 const (
-	Close        NoticeKind = iota + 1 // ends the session
+	Close        NoticeKind = iota + 1 // Interrupted; ends the session
 	CloseChannel                       // Channel
 	DropUpload                         // Number
 	Configure                          // Channel, Settings
@@ -48,6 +48,8 @@ type Notice struct {
 	Discards []Discard       // with Count; older releases neither send nor read them
 	Waits    []time.Duration // with Count, by waits.Reason; older releases neither send nor read them
 	Protocol string          // a protocols.Protocol.Name; older releases send none, and mean AMQP 0-9-1
+
+	Interrupted bool // the holder's node has ended the connection; older releases neither send nor read it
 }
 
 // Limit sets the link credit of a consumer, and stops its drain if one is running. It is answered
@@ -92,7 +94,7 @@ const (
 	End                                  // Reason, Loss
 	Gate                                 // On: publishes need Admit
 	Cancelled                            // Channel, Number (the consumer's ID), Cause, Timeout
-	Expired                              // Channel, Tags: the deliveries timed out and were requeued
+	Expired                              // Channel, Tags, Timeout: the deliveries timed out and were requeued
 	Restamped                            // Channel, Number (the consumer's ID), Stamp
 	Recorded                             // the session's record is written
 	Receipts                             // Receipts: all that SessionState.After asked for
