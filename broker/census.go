@@ -43,7 +43,7 @@ func (i *Inspection) listForCensus(c *census.Broker) {
 	for row := range listing.All(l.connections(AnyConnection)) {
 		connection := census.Connection{Name: row.Name, Vhost: row.Vhost, Channels: row.Channels}
 		if socket := row.session.meters.Socket(); socket != nil {
-			connection.Traffic = socket.Meter.Values()
+			connection.Traffic = socket.Values()
 		}
 		if !row.session.meters.Publishes.Closed() { // closing resets the meters, this one first
 			c.Connections = append(c.Connections, connection)

@@ -10,8 +10,8 @@
 //
 // A resumable session has its front end in package holder, on any node. An attachment runs its
 // operations on a Session here, and the next leader rebuilds that Session from the holder's report
-// (rules 26 to 28). A native client reports its own session to Resume (rule 33). The unacknowledged
-// deliveries of other sessions are redelivered.
+// (rules 26 to 28). A native client reports its own session to Resume (rule 33), or to Reattach
+// under the same leader. The unacknowledged deliveries of other sessions are redelivered.
 //
 // This package owns sessions, channels, delivery tags, transactions, topology requests and the
 // leadership's lifecycle. Its internal packages do the rest:

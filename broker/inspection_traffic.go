@@ -82,7 +82,7 @@ func (i *Inspection) ConnectionTraffic(row *ConnectionRow) (r *traffic.Report, p
 	s := row.session
 	var v traffic.Values
 	if socket := s.meters.Socket(); socket != nil {
-		v, pending = socket.Meter.Values(), socket.Pending()
+		v, pending = socket.Values(), socket.Pending()
 	}
 	return i.report(traffic.Connection, s.serial, s.Connected, v), pending
 }

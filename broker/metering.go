@@ -40,7 +40,7 @@ func (s *Session) startMetering(ledger *metering.Ledger) {
 func (l *leadership) sampleClients(put func(traffic.Kind, uint64, traffic.Values)) {
 	for _, s := range l.listSessions() {
 		if socket := s.meters.Socket(); socket != nil {
-			put(traffic.Connection, s.serial, socket.Meter.Values())
+			put(traffic.Connection, s.serial, socket.Values())
 		}
 		for _, ch := range s.listChannels() {
 			put(traffic.Channel, ch.serial, ch.values())
@@ -58,7 +58,7 @@ func (s *Session) countsAsClosed() bool {
 }
 
 // MeterSocket adds the counts of the session's network connection to the statistics. out is the
-// connection's output buffer. A front end calls it once, before it can call Close.
+// connection's output buffer. A front end calls it for each connection, before it can call Close.
 func (s *Session) MeterSocket(socket *traffic.Socket, out *Outgoing) {
 	s.meters.SetSocket(&metering.Socket{Meter: &socket.Meter, Out: out})
 	connio.SetWaits(out, &s.waits)

@@ -85,6 +85,13 @@ func (m *Machine) Totals() Totals {
 		StreamMessageBytes: s.streamBytes}
 }
 
+// Uploads returns the numbers of a session's unpublished uploads.
+func (m *Machine) Uploads(id Session) []uint64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return stateOf(m).uploads.Numbers(id)
+}
+
 // UploadBytes returns the bytes that a session has uploaded as body parts but not yet published.
 func (m *Machine) UploadBytes(id Session) uint64 {
 	m.mu.RLock()

@@ -179,8 +179,3 @@ func (n *connection) failAll(err error, list []broker.Publication, done broker.C
 		done.Complete(list[i].Token, fsm.Result{Code: e.Code, Message: e.Message})
 	}
 }
-
-// Cancelled implements broker.Receiver by telling the client that the broker cancelled a consumer.
-func (n *connection) Cancelled(c broker.Cancellation) {
-	n.send(&native.Cancel{Head: native.Head{Channel: c.Channel}, ConsumerTag: c.ConsumerTag, QueueGone: c.Cause == broker.QueueGone})
-}

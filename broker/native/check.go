@@ -31,7 +31,7 @@ func check(f native.Frame) error {
 		return checkBinding(&f.Binding)
 	case *native.Consume:
 		return cmp.Or(checkNames(f.Queue), checkString("consumer tag", f.ConsumerTag), checkArguments(f.Arguments))
-	case *native.Cancel:
+	case *native.ReleasingCancel:
 		return checkString("consumer tag", f.ConsumerTag)
 	case *native.ConsumerQos:
 		return checkString("consumer tag", f.ConsumerTag)

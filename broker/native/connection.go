@@ -29,14 +29,21 @@ type connection struct {
 	uploads  atomic.Uint64 // counts the bodies sent to the client in parts
 	cursors  listCursors
 
+	heartbeat time.Duration // constant after the handshake
+	replaced  chan struct{} // closed when another connection takes the session
+	idle      chan struct{} // closed once the connection no longer uses its session
+
 	// Only the reader goroutine uses these fields.
-	hello    native.Hello
-	identity *auth.Identity // set by the handshake, and constant afterwards
-	session  *broker.Session
-	channels map[uint32]*channel // open channels
-	closing  map[uint32]*channel // channels whose close request may not have been answered yet
-	batch    publishBatch
-	guard    *native.Guard // the previous frame, if it was a guard
+	hello     native.Hello
+	identity  *auth.Identity // set by the handshake, and constant afterwards
+	session   *broker.Session
+	owned     *session            // the same session; nil until it is open
+	returning bool                // a channel.open has named a session of this leader, so resume must follow
+	resumable bool                // the session has had a resume request
+	channels  map[uint32]*channel // open channels
+	closing   map[uint32]*channel // channels whose close request may not have been answered yet
+	batch     publishBatch
+	guard     *native.Guard // the previous frame, if it was a guard
 
 	mu      sync.Mutex
 	current *broker.Session // the same value as the session field, for goroutines other than the reader; guarded by mu
@@ -45,7 +52,8 @@ type connection struct {
 
 func newConnection(s *Server, c *frontend.Conn) *connection {
 	n := &connection{Conn: c, server: s, reader: native.NewReader(c, helloFrameMax), channels: map[uint32]*channel{},
-		closing: map[uint32]*channel{}, opened: make(chan struct{})}
+		closing: map[uint32]*channel{}, opened: make(chan struct{}), replaced: make(chan struct{}),
+		idle: make(chan struct{})}
 	n.cursors.keptRows = &s.keptRows
 	c.BeforeRead = n.reportPartialFrame
 	return n
@@ -59,11 +67,13 @@ func (n *connection) run() {
 	}
 	n.Cancel()
 	if n.session != nil {
-		n.closeSession()
+		n.leaveSession()
 	}
 	n.Out.Close()
 	n.Wait()
 	n.cursors.clear()
+	n.ReportBuffered(0)
+	close(n.idle)
 }
 
 // reportPartialFrame reports the memory held by a large incomplete frame.
@@ -118,10 +128,10 @@ func (n *connection) handshake() bool {
 	n.send(&native.ResumeHelloOK{LevelHelloOK: level, Resumes: true})
 	// Report an alarm before the client can open a channel and resend unconfirmed publishes.
 	n.sendFlow()
-	interval := time.Duration(heartbeat) * time.Second
-	n.FinishHandshake(2 * interval)
+	n.heartbeat = time.Duration(heartbeat) * time.Second
+	n.FinishHandshake(2 * n.heartbeat)
 	if heartbeat > 0 {
-		n.Out.Beat(interval/2, func() { n.send(&native.Heartbeat{}) })
+		n.Out.Beat(n.heartbeat/2, func() { n.send(&native.Heartbeat{}) })
 	}
 	return true
 }
@@ -219,17 +229,25 @@ func (n *connection) redirect(w broker.Where) {
 // openSession starts the broker session when the client opens its first channel.
 func (n *connection) openSession() error {
 	name := strings.ToValidUTF8(clipTo(n.hello.ClientName, fsm.MaxNameBytes), "?")
-	s, err := n.openAs(n.Describe(broker.Client{Name: name, Mechanism: n.hello.Mechanism}))
-	if err != nil {
+	s := &session{owner: n}
+	s.output.Store(n)
+	var err error
+	if s.Session, err = n.openAs(n.Describe(broker.Client{Name: name, Mechanism: n.hello.Mechanism}), s); err != nil {
 		return err
 	}
-	n.session = s
-	n.Attach(s)
-	n.mu.Lock()
-	n.current = s
-	close(n.opened)
-	n.mu.Unlock()
+	n.useSession(s)
 	return nil
+}
+
+// useSession makes the connection serve a session that it owns.
+func (n *connection) useSession(s *session) {
+	n.session, n.owned = s.Session, s
+	n.Attach(s.Session)
+	n.reader.SetMax(uint32(n.frameMax))
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.current = s.Session
+	close(n.opened)
 }
 
 // read handles frames until the connection closes.

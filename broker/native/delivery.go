@@ -15,9 +15,9 @@ const (
 	partOverhead     = 64  // body part frames
 )
 
-// Deliver implements broker.Receiver by appending a delivery to the write buffer.
-func (n *connection) Deliver(d broker.Delivery) {
-	f := native.Deliver{Head: native.Head{Channel: d.Channel}, Delivery: delivery(&d)}
+// sendDelivery appends a delivery to the write buffer.
+func (n *connection) sendDelivery(d *broker.Delivery) {
+	f := native.Deliver{Head: native.Head{Channel: d.Channel}, Delivery: delivery(d)}
 	n.deliver(f.Head, &f.Delivery, func(b []byte) []byte { return native.AppendDeliver(b, &f) })
 }
 

@@ -12,6 +12,9 @@
 // open; a frame that cannot be decoded closes the connection. Names and message properties are
 // accepted only if AMQP 0-9-1 can represent them.
 //
+// A session ends with its connection, unless its client has moved it to a new one. If only the node
+// that relays the connection fails, the session waits for that as it does for a silent client.
+//
 // # Goroutines and locks
 //
 // Each connection has a reader, a writer (broker.Outgoing) and a watcher for leader changes,

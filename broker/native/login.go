@@ -18,8 +18,7 @@ func (n *connection) authenticate(h *native.Hello) (code native.Code, text strin
 	case "EXTERNAL":
 		login.Method = auth.ByCertificate
 	case "PLAIN":
-		empty, rest, _ := strings.Cut(string(h.Response), "\x00")
-		if user, secret, found := strings.Cut(rest, "\x00"); empty == "" && found {
+		if user, secret, ok := plainLogin(h.Response); ok {
 			login.Method, login.User, login.Secret = auth.ByPassword, user, secret
 		}
 	}
@@ -37,13 +36,20 @@ func (n *connection) authenticate(h *native.Hello) (code native.Code, text strin
 	return native.AccessRefused, refused
 }
 
+// plainLogin splits the response of the mechanism PLAIN.
+func plainLogin(response []byte) (user, secret string, ok bool) {
+	empty, rest, _ := strings.Cut(string(response), "\x00")
+	user, secret, found := strings.Cut(rest, "\x00")
+	return user, secret, empty == "" && found
+}
+
 // openAs opens the broker session for the client that has logged in.
-func (n *connection) openAs(client broker.Client) (s *broker.Session, err error) {
+func (n *connection) openAs(client broker.Client, r broker.Receiver) (s *broker.Session, err error) {
 	err = n.ClaimSocket(n.hello.Vhost, n.identity.Name, func() (err error) {
 		if n.hello.Vhost == "" {
-			s, err = n.server.broker.OpenWithoutVhost(n.identity, client, n)
+			s, err = n.server.broker.OpenWithoutVhost(n.identity, client, r)
 		} else {
-			s, err = n.server.broker.OpenAs(n.identity, client, n.hello.Vhost, n)
+			s, err = n.server.broker.OpenAs(n.identity, client, n.hello.Vhost, r)
 		}
 		return err
 	})

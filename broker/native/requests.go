@@ -45,8 +45,13 @@ func (n *connection) serve(t native.Type, payload []byte) bool {
 		n.guard = next
 		return true
 	}
-	if t == native.TypeChannelOpen {
-		n.openChannel(head, len(payload))
+	if n.returning {
+		return n.resumeHere(f, payload)
+	}
+	if open, ok := f.(*native.ResumingChannelOpen); ok {
+		if !n.expectResume(open) {
+			n.openChannel(head, len(payload))
+		}
 		return true
 	}
 	c := n.channels[head.Channel]
@@ -125,7 +130,7 @@ func (c *channel) settle(bytes int, request func()) {
 func newRequest(t native.Type) native.Frame {
 	switch t {
 	case native.TypeChannelOpen:
-		return &native.ChannelOpen{}
+		return &native.ResumingChannelOpen{}
 	case native.TypeChannelClose:
 		return &native.SeenChannelClose{}
 	case native.TypeExchangeDeclare:
@@ -145,7 +150,7 @@ func newRequest(t native.Type) native.Frame {
 	case native.TypeAck:
 		return &native.Ack{}
 	case native.TypeCancel:
-		return &native.Cancel{}
+		return &native.ReleasingCancel{}
 	case native.TypeNack:
 		return &native.UnseenNack{}
 	case native.TypeGet:
@@ -193,7 +198,6 @@ func (n *connection) openChannel(head native.Head, bytes int) {
 			n.fail(native.TypeChannelOpen, head, err)
 			return
 		}
-		n.reader.SetMax(uint32(n.frameMax))
 	}
 	if c := n.closing[head.Channel]; c != nil {
 		delete(n.closing, head.Channel)
@@ -386,7 +390,10 @@ func (n *connection) execute(ctx context.Context, c *channel, head native.Head, 
 		}
 		c.Qos(f.PrefetchCount, f.PerChannel)
 		return nil, nil
-	case *native.Cancel:
+	case *native.ReleasingCancel:
+		if f.Release {
+			return nil, c.CancelAndRelease(ctx, f.ConsumerTag)
+		}
 		return nil, c.Cancel(ctx, f.ConsumerTag)
 	case *native.VhostPut:
 		return nil, s.PutVhost(ctx, f.Name)
@@ -412,11 +419,9 @@ func (n *connection) execute(ctx context.Context, c *channel, head native.Head, 
 			return nil, err
 		}
 		return alreadySent, c.StartConsumer(ctx, consumer, func(start broker.ConsumerStart) {
-			if ok := (native.ConsumeOK{Reply: reply, ConsumerTag: start.Tag}); start.Stream == 0 {
-				n.send(&ok)
-			} else {
-				n.send(&native.StreamConsumeOK{ConsumeOK: ok, Stream: start.Stream, Offset: start.Offset})
-			}
+			ok := native.StreamConsumeOK{ConsumeOK: native.ConsumeOK{Reply: reply, ConsumerTag: start.Tag},
+				Stream: start.Stream, Offset: start.Offset}
+			n.send(&native.SoleConsumeOK{StreamConsumeOK: ok, Sole: start.Sole})
 		})
 	case *native.Get:
 		return n.get(ctx, c, f, reply)

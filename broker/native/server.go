@@ -28,6 +28,7 @@ type Server struct {
 	log      *slog.Logger
 	front    *frontend.Server
 	keptRows atomic.Int64 // see listCursors
+	sessions resumableSessions
 }
 
 // NewServer returns a server that serves clients from b. A nil log discards log messages.
@@ -35,7 +36,7 @@ func NewServer(b *broker.Broker, log *slog.Logger) *Server {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{broker: b, log: log}
+	s := &Server{broker: b, log: log, sessions: resumableSessions{byKey: map[sessionKey]*session{}}}
 	o := frontend.Options{Broker: b, Logger: log, Protocol: protocols.Native, HandshakeTimeout: helloTimeout,
 		EndsWithOutput: true}
 	s.front = frontend.NewServer(o, func(c *frontend.Conn) { newConnection(s, c).run() })

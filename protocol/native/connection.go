@@ -18,6 +18,11 @@ func (*Hello) FrameType() Type { return TypeHello }
 
 func (h *Hello) fields(c *codec) {
 	c.begin(9)
+	h.hello(c)
+	c.end()
+}
+
+func (h *Hello) hello(c *codec) {
 	h.Head.fields(c)
 	c.uint32(&h.Version)
 	c.string(&h.ClientName)
@@ -26,6 +31,20 @@ func (h *Hello) fields(c *codec) {
 	c.bytes(&h.Response)
 	c.uint32(&h.FrameMax)
 	c.uint32(&h.Heartbeat)
+}
+
+// RelayHello is Hello with the field that newer clients append.
+type RelayHello struct {
+	Hello
+	// Unreachable, unless empty, is an address from a Redirect that the client cannot connect to. If
+	// the leader still has that address, a follower forwards the whole connection to it.
+	Unreachable string
+}
+
+func (h *RelayHello) fields(c *codec) {
+	c.begin(10)
+	h.hello(c)
+	c.string(&h.Unreachable)
 	c.end()
 }
 
@@ -124,6 +143,21 @@ type ChannelOpen struct{ Head }
 func (*ChannelOpen) FrameType() Type { return TypeChannelOpen }
 
 func (f *ChannelOpen) fields(c *codec) { f.Head.headOnlyFields(c) }
+
+// ResumingChannelOpen is ChannelOpen with the field that newer clients append.
+type ResumingChannelOpen struct {
+	ChannelOpen
+	// Secret is that of the Resume which follows. If the leader still has that session, the Resume
+	// moves it to this connection.
+	Secret []byte
+}
+
+func (f *ResumingChannelOpen) fields(c *codec) {
+	c.begin(3)
+	f.Head.fields(c)
+	c.bytes(&f.Secret)
+	c.end()
+}
 
 // ChannelClose closes the channel given in Head. It cancels the channel's consumers and requeues
 // its unacknowledged deliveries.

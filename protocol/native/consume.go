@@ -52,10 +52,28 @@ type StreamConsumeOK struct {
 
 func (f *StreamConsumeOK) fields(c *codec) {
 	c.begin(7)
+	f.start(c)
+	c.end()
+}
+
+func (f *StreamConsumeOK) start(c *codec) {
 	f.reply(c)
 	c.string(&f.ConsumerTag)
 	c.uint64(&f.Stream)
 	c.uint64(&f.Offset)
+}
+
+// SoleConsumeOK is StreamConsumeOK with the field that newer nodes append.
+type SoleConsumeOK struct {
+	StreamConsumeOK
+	// Sole is set if the queue or cursor has one active consumer at a time.
+	Sole bool
+}
+
+func (f *SoleConsumeOK) fields(c *codec) {
+	c.begin(8)
+	f.start(c)
+	c.bool(&f.Sole)
 	c.end()
 }
 
@@ -75,6 +93,23 @@ func (f *Cancel) fields(c *codec) {
 	f.Head.fields(c)
 	c.string(&f.ConsumerTag)
 	c.bool(&f.QueueGone)
+	c.end()
+}
+
+// ReleasingCancel is the request Cancel with the field that newer clients append.
+type ReleasingCancel struct {
+	Cancel
+	// Release requeues the consumer's deliveries as an UnseenNack does, before another consumer
+	// becomes active.
+	Release bool
+}
+
+func (f *ReleasingCancel) fields(c *codec) {
+	c.begin(5)
+	f.Head.fields(c)
+	c.string(&f.ConsumerTag)
+	c.bool(&f.QueueGone)
+	c.bool(&f.Release)
 	c.end()
 }
 

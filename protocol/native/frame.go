@@ -57,6 +57,7 @@ const (
 	TypeObserve Type = 0x29
 	TypeGuard   Type = 0x2a // precedes a request; has no response
 	TypeResume  Type = 0x2b
+	TypeExpired Type = 0x2c // sent by the broker, unsolicited
 
 	// ResponseBit is added to a request's type to form the type of its response.
 	ResponseBit Type = 0x8000_0000
@@ -86,6 +87,7 @@ var typeNames = [...]string{
 	TypePermissionPut: "permission put", TypePermissionDelete: "permission delete",
 	TypeTopicPermissionPut: "topic permission put", TypeTopicPermissionDelete: "topic permission delete",
 	TypeUpdateSecret: "update secret", TypeObserve: "observe", TypeGuard: "guard", TypeResume: "resume",
+	TypeExpired: "expired",
 }
 
 // String returns the name that docs/reference/native-protocol.md uses for the type.

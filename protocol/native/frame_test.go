@@ -79,6 +79,11 @@ var golden = []struct {
 	{&ResumeOK{Reply{Head: head}, true, "r", []byte{HeldKept}, []byte{HeldLost, HeldGone}}, "98 07 01 00 a0 c3 a172 c40101 c4020002"},
 	{&UnseenNack{Nack{head, []Range{{1, 1}}, true}, true}, "95 07 01 91 920101 c3 c3"},
 	{&SeenChannelClose{ChannelClose{head}, true, []Range{{1, 2}}}, "94 07 01 c3 91 920102"},
+	{&ResumingChannelOpen{ChannelOpen{head}, []byte{9}}, "93 07 01 c40109"},
+	{&RelayHello{Hello{Head: head}, "l"}, "9a 07 01 00 a0 a0 a0 c400 00 00 a16c"},
+	{&ReleasingCancel{Cancel{head, "t", false}, true}, "95 07 01 a174 c2 c3"},
+	{&SoleConsumeOK{StreamConsumeOK{ConsumeOK{Reply{Head: head}, "t"}, 2, 3}, true}, "98 07 01 00 a0 a174 02 03 c3"},
+	{&Expired{head, []Range{{1, 2}}}, "93 07 01 91 920102"},
 	{&ConsumerQos{Qos{head, 8, false}, "t"}, "95 07 01 08 c2 a174"},
 	{&Move{head, "q", MoveToExchange, "x", "k", true, Filter{Key: "a"}, 3, 4, 5, true, true}, "9e 07 01 a171 01 a178 a16b c3 a161 90 03 04 05 c3 c3"},
 

@@ -1,5 +1,7 @@
 package native
 
+import "time"
+
 // Limits of a Resume.
 const (
 	MinSecretBytes = 16
@@ -7,6 +9,10 @@ const (
 	MaxTicketBytes = 40
 	MaxReported    = 1 << 18 // elements of each list
 )
+
+// SessionSilence is how long a leader keeps a resumable session whose client sends nothing, unless two
+// heartbeat intervals are longer.
+const SessionSilence = 15 * time.Second
 
 // ResumeHelloOK is LevelHelloOK with the field that newer nodes append.
 type ResumeHelloOK struct {
@@ -24,7 +30,7 @@ func (h *ResumeHelloOK) fields(c *codec) {
 }
 
 // Resume makes a connection's session outlive the leader, and continues the session that the client
-// had with the same secret under an earlier leader. It directly follows the first ChannelOpen.
+// had with the same secret; see also ResumingChannelOpen. It directly follows the first ChannelOpen.
 type Resume struct {
 	Head
 	Secret     []byte // random, and the same for all network connections of one client

@@ -146,3 +146,20 @@ func (r *Range) fields(c *codec) {
 	c.uint64(&r.To)
 	c.endNested(outer)
 }
+
+// Expired tells the client that deliveries have timed out and were requeued. It precedes the Cancel
+// of their consumers.
+type Expired struct {
+	Head
+	Ranges []Range
+}
+
+// FrameType returns TypeExpired.
+func (*Expired) FrameType() Type { return TypeExpired }
+
+func (f *Expired) fields(c *codec) {
+	c.begin(3)
+	f.Head.fields(c)
+	c.tagRanges(&f.Ranges)
+	c.end()
+}

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
+	"github.com/warrenmq/warren/protocol/native"
 )
 
 // How long a new leader waits for a client.
@@ -19,7 +20,7 @@ const (
 	DeliveryWait = 1900 * time.Millisecond
 	// SessionWait applies to the client's exclusive queues, and to their deliveries unless that would
 	// delay dead letters.
-	SessionWait = 15 * time.Second
+	SessionWait = native.SessionSilence
 )
 
 // AbsentEnv holds the dependencies of an Absent.

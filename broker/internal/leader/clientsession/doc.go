@@ -10,5 +10,8 @@
 // delivers again. A client that returns in time keeps the deliveries whose tickets are valid. Its
 // sources then get new keys, so that a ticket that it did not present is worthless afterwards.
 //
+// A client that returns to the same leader still has its session. A Comparison then tells which of
+// the session's consumers and deliveries the client knows of.
+//
 // Only Absent.Run blocks. No lock of this package is held during a call into a dispatcher.
 package clientsession

@@ -85,6 +85,7 @@ type Dispatcher struct {
 	active    *Consumer     // the single active consumer; nil until the next delivery
 	reported  *Consumer     // the consumer that was last told that it is active
 	joining   int           // consumers that are waiting in Join
+	retained  int           // see Retain
 	present   bool          // a command recording that the queue has consumers was submitted
 	exclusive *Consumer     // nil unless an exclusive consumer has joined
 	deleting  chan struct{} // closed when a pending auto-delete or if-unused delete ends; nil if none
@@ -178,7 +179,7 @@ func (d *Dispatcher) SingleActive() bool { return d.single }
 func (d *Dispatcher) InUse() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.consumers.n+d.joining+d.unacked.n > 0
+	return d.consumers.n+d.joining+d.retained+d.unacked.n > 0
 }
 
 // AreUnacked reports for each sequence whether that message is unacknowledged.

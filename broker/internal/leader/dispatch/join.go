@@ -160,13 +160,28 @@ func (d *Dispatcher) Leave(c *Consumer, client *proposer.Queue) (deleted, autoAc
 	return deleted, autoAcked
 }
 
+// Retain keeps an auto-delete queue until release is called, also if its last consumer leaves.
+func (d *Dispatcher) Retain() (release func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.retained++
+	return func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.retained--
+		if d.noteLeft(nil) {
+			d.submitAbsence()
+		}
+	}
+}
+
 // noteLeft records that a consumer has left or failed to join, and reports whether it was the last
 // one. The caller holds mu.
 func (d *Dispatcher) noteLeft(c *Consumer) bool {
 	if d.exclusive == c {
 		d.exclusive = nil
 	}
-	last := d.present && !d.closed && d.consumers.n+d.joining == 0
+	last := d.present && !d.closed && d.consumers.n+d.joining+d.retained == 0
 	if last {
 		d.present = false
 	}

@@ -2,6 +2,7 @@ package largebody
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -272,6 +273,13 @@ func (a *Account) Refusal(upload uint64) error {
 	err := a.refused[upload]
 	delete(a.refused, upload)
 	return err
+}
+
+// Unfinished returns the uploads that are open or refused.
+func (a *Account) Unfinished() []uint64 {
+	a.gate.mu.Lock()
+	defer a.gate.mu.Unlock()
+	return slices.AppendSeq(slices.Collect(maps.Keys(a.open)), maps.Keys(a.refused))
 }
 
 // Finish ends uploads whose publish or removal has been submitted. Their memory stays reserved

@@ -47,6 +47,15 @@ type Socket struct {
 	Meter    *traffic.Meter
 	Out      *connio.Outgoing // nil for a resumable session
 	Reported atomic.Int64     // what a resumable session's holder last reported as pending
+
+	earlier traffic.Values // the counts of the session's former connections
+}
+
+// Values returns the counts of all connections that the session has had.
+func (s *Socket) Values() traffic.Values {
+	v := s.Meter.Values()
+	v.Add(&s.earlier)
+	return v
 }
 
 // Pending returns the number of bytes that wait to be written.
@@ -57,9 +66,14 @@ func (s *Socket) Pending() int {
 	return s.Out.Buffered()
 }
 
-// SetSocket adds the counts of the session's connection. Call it at most once, before CloseSession.
+// SetSocket adds the counts of the session's connection. Call it before CloseSession, and again if
+// the session moves to another connection.
 func (s *Session) SetSocket(socket *Socket) {
 	s.account.OpenAlsoIn(&s.Totals.Traffic, socket.Meter)
+	if former := s.Socket(); former != nil {
+		socket.earlier = former.Values()
+		defer s.account.Close(former.Meter)
+	}
 	s.socket.Store(socket)
 }
 

@@ -2,6 +2,8 @@ package upload
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/command"
 )
@@ -29,6 +31,9 @@ func (t *Table) SessionBytes(id command.Session) (n uint64) {
 	}
 	return n
 }
+
+// Numbers returns the numbers of a session's uploads in ascending order.
+func (t *Table) Numbers(id command.Session) []uint64 { return slices.Sorted(maps.Keys(t.sessions[id])) }
 
 // Declared returns the total size of the upload of p, if that has begun.
 func (t *Table) Declared(p *command.Publish) (total uint64, ok bool) {
