@@ -40,12 +40,8 @@ func (b *Broker) TransferLeaderAs(ctx context.Context, id *auth.Identity, client
 	if err != nil {
 		return result, err
 	}
-	node, ok := b.node.(handOverNode)
-	if !ok {
-		return result, errors.New("this node cannot choose its successor")
-	}
 	ctx = cluster.WithTransferReason(ctx, "requested by an operator at "+client.Peer)
-	now, err := node.HandOverTo(ctx, nodeID, func() func() { return l.pause(ctx) })
+	now, err := l.handOverTo(ctx, nodeID)
 	if err != nil {
 		return result, err
 	}
@@ -66,6 +62,24 @@ func (b *Broker) HandOver(ctx context.Context) error {
 		return nil
 	}
 	return b.node.TransferLeadership(ctx)
+}
+
+// HandOverTo is like HandOver with a given successor. It fails unless this node serves clients.
+func (b *Broker) HandOverTo(ctx context.Context, nodeID string) error {
+	l := b.serving()
+	if l == nil {
+		return b.Refusal()
+	}
+	_, err := l.handOverTo(ctx, nodeID)
+	return err
+}
+
+func (l *leadership) handOverTo(ctx context.Context, nodeID string) (cluster.Leadership, error) {
+	node, ok := l.node.(handOverNode)
+	if !ok {
+		return cluster.Leadership{}, errors.New("this node cannot choose its successor")
+	}
+	return node.HandOverTo(ctx, nodeID, func() func() { return l.pause(ctx) })
 }
 
 // deliveryFlushTimeout is how long a transfer waits for deliveries to reach a node that is slow or down.

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
@@ -26,6 +27,8 @@ const (
 	// streamHTTPAdmin carries the requests of local administrators, and needs TLS between the nodes.
 	streamHTTPAdmin cluster.StreamKind = 30
 	streamNative    cluster.StreamKind = 31
+	// streamNativeChunks is like streamNative, and also reports that the client has closed.
+	streamNativeChunks cluster.StreamKind = 33
 )
 
 // Limits and timeouts of a Server.
@@ -95,12 +98,15 @@ type Server struct {
 
 	resuming ResumingFront // front, or nil if it cannot resume connections
 
-	context     context.Context // cancelled by Close
-	acceptor    *frontend.Acceptor
-	dials       chan struct{} // semaphore for dials in progress
-	tlsStreams  *tlsDialer
-	certStreams *tlsDialer     // falls back to streamAMQPTLS
-	work        sync.WaitGroup // tracks the goroutines that watch the leader and the followers
+	context       context.Context // cancelled by Close
+	acceptor      *frontend.Acceptor
+	dials         chan struct{} // semaphore for dials in progress
+	tlsStreams    *fallbackDialer
+	certStreams   *fallbackDialer    // falls back to streamAMQPTLS
+	nativeStreams *fallbackDialer    // falls back to streamNative
+	requests      *frontend.Acceptor // tracks the native clients that may ask for a relay
+	drained       atomic.Bool
+	work          sync.WaitGroup // tracks the goroutines that watch the leader and the followers
 
 	mu sync.Mutex
 	// connections holds the clients that did not go straight to the front end. Guarded by mu.
@@ -119,8 +125,10 @@ func NewServer(b Broker, n Node, f Front, log *slog.Logger) *Server {
 	s.resuming, _ = f.(ResumingFront)
 	s.acceptor = frontend.NewAcceptor("AMQP", log)
 	s.context = s.acceptor.Context()
-	s.tlsStreams = &tlsDialer{node: n, kind: streamAMQPTLS, orPlain: streamAMQP}
-	s.certStreams = &tlsDialer{node: n, kind: streamAMQPCertificate, orPlain: streamAMQPTLS}
+	s.tlsStreams = &fallbackDialer{node: n, kind: streamAMQPTLS, orPlain: streamAMQP}
+	s.certStreams = &fallbackDialer{node: n, kind: streamAMQPCertificate, orPlain: streamAMQPTLS}
+	s.nativeStreams = &fallbackDialer{node: n, kind: streamNativeChunks, orPlain: streamNative}
+	s.requests = frontend.NewAcceptor("native", log)
 	for _, kind := range []cluster.StreamKind{streamAMQPCertificate, streamAMQPTLS, streamAMQP} {
 		n.HandleStream(kind, func(from cluster.Member, c net.Conn) { s.serveRelayed(from, c, kind) })
 	}
@@ -216,6 +224,7 @@ func (s *Server) watchLeader() {
 // ctx is cancelled first, it closes their sockets. Close the front end first, since it disconnects
 // the locally served clients.
 func (s *Server) Close(ctx context.Context) {
+	s.requests.Close(ctx)
 	s.acceptor.Close(ctx)
 	s.work.Wait()
 }

@@ -49,10 +49,10 @@ func readTexts(r io.Reader, texts ...*string) (err error) {
 	return nil
 }
 
-// tlsDialer opens streams for clients that use TLS. A leader that predates their kind is sent
-// the plainer one instead, and serves the client without the details that it lacks. It is safe for
-// concurrent use.
-type tlsDialer struct {
+// fallbackDialer opens streams of a kind that carries more details. A leader that predates the kind is
+// sent the plainer one instead, and serves the client without those details. It is safe for concurrent
+// use.
+type fallbackDialer struct {
 	node          Node
 	kind, orPlain cluster.StreamKind
 
@@ -63,7 +63,7 @@ type tlsDialer struct {
 }
 
 // dial opens a stream to the leader, and returns its kind.
-func (d *tlsDialer) dial(ctx context.Context, server string) (c net.Conn, kind cluster.StreamKind, err error) {
+func (d *fallbackDialer) dial(ctx context.Context, server string) (c net.Conn, kind cluster.StreamKind, err error) {
 	term := d.node.Leadership().Term
 	d.mu.Lock()
 	older := d.server == server && d.term == term && time.Now().Before(d.recheck)

@@ -86,7 +86,7 @@ type Web struct {
 	server     *http.Server // serves requests proxied by other nodes
 	queue      *streamListener
 	dials      chan struct{} // semaphore for dials in progress
-	tlsStreams *tlsDialer
+	tlsStreams *fallbackDialer
 	slots      leaderSlots
 	work       sync.WaitGroup
 
@@ -102,7 +102,7 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 		l = slog.New(slog.DiscardHandler)
 	}
 	w := &Web{broker: b, node: n, local: local, queue: newStreamListener(), dials: make(chan struct{}, webDials),
-		tlsStreams: &tlsDialer{node: n, kind: streamHTTPTLS, orPlain: streamHTTP}}
+		tlsStreams: &fallbackDialer{node: n, kind: streamHTTPTLS, orPlain: streamHTTP}}
 	w.stopping = make(chan struct{})
 	w.proxy = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {

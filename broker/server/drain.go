@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,8 @@ import (
 const (
 	// drainGrace is how long the clients of a drained node have to answer the close of their connection.
 	drainGrace = 3 * time.Second
+	// drainedLeaderInterval is how often a drained node checks whether it has become the leader.
+	drainedLeaderInterval = 2 * time.Second
 	// portPollInterval is how often the node checks whether it is ready to open its ports, or whether
 	// their clients have left.
 	portPollInterval = 10 * time.Millisecond
@@ -83,8 +86,9 @@ func (s *Server) listenWhenReady(ctx context.Context) {
 	g.awaitsReady.Store(false)
 }
 
-// Drain hands over leadership, and closes the ports for AMQP, MQTT and STOMP and their connections. The
-// node keeps voting. The ports are closed even if Drain returns an error, until Revive is called.
+// Drain hands over leadership, and closes the ports for AMQP, MQTT and STOMP and their connections.
+// Native clients move to the other nodes. The node keeps voting. The ports are closed even if Drain
+// returns an error, until Revive is called.
 func (s *Server) Drain(ctx context.Context) error {
 	g := &s.ports.gate
 	g.mu.Lock()
@@ -96,6 +100,7 @@ func (s *Server) Drain(ctx context.Context) error {
 			err = errors.Join(err, fmt.Errorf("the ports are closed, but the node is still the leader: %w", failed))
 		}
 	}
+	s.relay.SetDrained(true)
 	s.amqp.amqp091.Interrupt()
 	s.amqp.amqp10.Interrupt()
 	s.mqtt.Interrupt()
@@ -110,6 +115,36 @@ func (s *Server) Drain(ctx context.Context) error {
 	return err
 }
 
+// avoidLeadershipWhileDrained hands over the leaderships that a drained node wins, because native
+// clients follow the leader. It returns when ctx ends.
+func (s *Server) avoidLeadershipWhileDrained(ctx context.Context) {
+	tick := time.NewTicker(drainedLeaderInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		if s.ports.gate.drained.Load() && s.broker.Where().Serving {
+			s.handOverToUndrained(ctx)
+		}
+	}
+}
+
+func (s *Server) handOverToUndrained(ctx context.Context) {
+	asking, cancel := context.WithTimeout(ctx, drainedLeaderInterval)
+	defer cancel()
+	reports := nodeinfo.Collect(asking, s.node)
+	ctx, cancel = context.WithTimeout(cluster.WithTransferReason(ctx, "drain"), s.config.CloseWithin)
+	defer cancel()
+	for _, id := range slices.Sorted(maps.Keys(reports)) {
+		if !reports[id].Drained && s.broker.HandOverTo(ctx, id) == nil {
+			return
+		}
+	}
+}
+
 // Revive opens the ports that Drain has closed. After an error, the node is still drained.
 func (s *Server) Revive() error {
 	g := &s.ports.gate
@@ -119,5 +154,6 @@ func (s *Server) Revive() error {
 		return errors.Join(err, s.ports.setMessaging(false))
 	}
 	g.drained.Store(false)
+	s.relay.SetDrained(false)
 	return nil
 }

@@ -2,12 +2,8 @@ package server
 
 import "github.com/warrenmq/warren/broker/internal/socket/listener"
 
-// serveNative serves the native port. If that is on loopback, the nodes also relay clients to each other.
+// serveNative serves the native port, and the clients that other nodes relay.
 func (s *Server) serveNative(l *listener.Listener) {
-	if isRemote(s.config.NativeAddr) {
-		_ = s.native.Serve(l)
-		return
-	}
 	s.relay.ServeNative(l, s.native.Serve, s.hiddenLeader)
 }
 

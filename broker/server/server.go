@@ -315,6 +315,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.shovels.start()
 	work.Go(func() { s.watchExposure(serving) })
 	work.Go(func() { s.watchDrops(serving) })
+	work.Go(func() { s.avoidLeadershipWhileDrained(serving) })
 	work.Go(func() { s.ignoredKeys.watch(serving, s.machine, func() bool { return s.node.Leadership().Local }) })
 	work.Go(func() { s.keepHistory(serving) })
 	work.Go(func() { s.watchDefinitions(serving) })

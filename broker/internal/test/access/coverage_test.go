@@ -92,7 +92,7 @@ func TestEveryNativeFrameTypeHasAnEntry(t *testing.T) {
 }
 
 // brokerFrames are the native frames that only the broker sends.
-var brokerFrames = []native.Type{native.TypeDeliver, native.TypeRedirect, native.TypeReturn, native.TypeFlow}
+var brokerFrames = []native.Type{native.TypeDeliver, native.TypeRedirect, native.TypeReturn, native.TypeFlow, native.TypeExpired}
 
 func TestClientsCannotSendBrokerFrames(t *testing.T) {
 	onCluster(t, func(t *testing.T, c *testCluster) {
