@@ -200,6 +200,13 @@ func (c *Connection) receive(l *link, t native.Type, payload []byte) error {
 			consumer.end(ErrCancelled)
 		}
 		return nil
+	case native.TypeExpired:
+		var f native.Expired
+		if err := native.Decode(payload, &f); err != nil {
+			return err
+		}
+		c.handleExpired(&f)
+		return nil
 	case native.TypeFlow:
 		var f native.Flow
 		if err := native.Decode(payload, &f); err != nil {

@@ -56,7 +56,7 @@ func (o *options) statusOf(ctx context.Context, server string) (native.ClusterSt
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
-	if _, err := conn.Write(native.Append(hello, &native.ClusterStatusRequest{Head: native.Head{RID: 4, Channel: controlChannel}})); err != nil {
+	if _, err := conn.Write(native.Append(native.Append(nil, hello), &native.ClusterStatusRequest{Head: native.Head{RID: 4, Channel: controlChannel}})); err != nil {
 		return native.ClusterStatus{}, err
 	}
 	frames := native.NewReader(conn, native.DefaultFrameMax)

@@ -155,6 +155,7 @@ func (c *Connection) noLeaderError(ctx context.Context) error {
 func (c *Connection) run(l *link) {
 	defer c.wg.Done()
 	defer c.endSettlements()
+	defer c.closeFormerSockets()
 	shortLinks := 0 // number of consecutive network connections that lasted at most a second
 	for {
 		start := time.Now()
@@ -207,7 +208,7 @@ func (c *Connection) serve(l *link) {
 	}
 	tick := time.NewTicker(max(interval/4, 1))
 	defer tick.Stop()
-	restored := c.restore(l)
+	restored, lastTick := c.restore(l), time.Now()
 	for alive := true; alive; {
 		select {
 		case <-l.dead:
@@ -223,7 +224,11 @@ func (c *Connection) serve(l *link) {
 			c.reportLoss(l)
 			c.markReady(l)
 		case <-tick.C:
-			if since := l.silentSince.Load(); since != 0 && l.age()-since > int64(2*interval) {
+			// After a pause of this process, the reader may not have seen its data yet.
+			paused := time.Since(lastTick) > interval
+			lastTick = time.Now()
+			if silence := l.silence(); silence > 2*interval && !paused {
+				l.silentFor = silence
 				l.fail(fmt.Errorf("heartbeat timeout: no data from %s for %v", l.addr, 2*interval))
 			} else if l.age()-l.lastSent.Load() >= int64(interval/2) {
 				c.mu.Lock()
@@ -233,7 +238,10 @@ func (c *Connection) serve(l *link) {
 			}
 		}
 	}
+	ignoresDeadlines := time.AfterFunc(closeTimeout, func() { l.conn.Close() }) // as one from WithDialer may
 	l.wg.Wait()
+	ignoresDeadlines.Stop()
+	c.keepSocket(l)
 	c.linkLost(l)
 }
 
@@ -280,7 +288,7 @@ func (c *Connection) linkLost(l *link) {
 			k.finish(nil, errDisconnects)
 		}
 	}
-	c.suspend()
+	c.suspend(l)
 	c.pub.wakeWaiters()
 	consumers := c.consumers()
 	c.pub.failSent(fmt.Errorf("%w: %w", ErrOutcomeUnknown, l.cause), c.o.deduplicate)

@@ -112,6 +112,7 @@ type Consumer struct {
 
 	// These fields are guarded by conn.mu.
 	confirmed bool
+	sole      bool   // see native.SoleConsumeOK; constant once confirmed
 	started   uint64 // orders the connection's consumers by age
 	prefetch  uint32 // at most the capacity of buffer
 	resumedOn uint64 // epoch of the last network connection on which the consumer was resumed
@@ -175,7 +176,7 @@ func (ch *Channel) consume(ctx context.Context, queue string, o ConsumeOptions, 
 	ch.receives = true
 	ch.conn.topology.countConsumers(queue, 1)
 	ch.conn.mu.Unlock()
-	var ok native.StreamConsumeOK
+	var ok native.SoleConsumeOK
 	k := &call{response: &ok, onSuccess: func(*call) { s.confirm(&ok) }}
 	err = ch.conn.doBytes(ctx, k, func(b []byte, rid uint64) []byte {
 		if ch.closed {
@@ -305,7 +306,8 @@ func (s *Consumer) release() <-chan struct{} {
 }
 
 // unsubscribe is like Cancel but does not wait for a reconnection, since the next leader drops a
-// consumer that the client does not report.
+// consumer that the client does not report. A sole consumer must have no delivery in use, because the
+// broker requeues them all before the next consumer starts.
 func (s *Consumer) unsubscribe() {
 	c := s.ch.conn
 	k := &call{noRetry: true, onSuccess: func(*call) { s.detach() }}
@@ -314,7 +316,8 @@ func (s *Consumer) unsubscribe() {
 			return nil
 		}
 		k.onlyEpoch = c.epoch
-		return native.Append(b, &native.Cancel{Head: s.ch.head(rid), ConsumerTag: s.Tag()})
+		cancel := native.Cancel{Head: s.ch.head(rid), ConsumerTag: s.Tag()}
+		return native.Append(b, &native.ReleasingCancel{Cancel: cancel, Release: s.sole})
 	})
 	s.abandon()
 	s.end(nil)

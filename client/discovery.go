@@ -104,6 +104,7 @@ func (c *Connection) recordRedirect(f *notLeaderError) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.leaderHint = f.leader
+	c.noteAnswer()
 	c.rememberServers(f.members)
 }
 

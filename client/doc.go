@@ -19,10 +19,10 @@
 // # Reconnection
 //
 // A [Connection] finds the cluster's leader. When the network connection fails or the leader
-// changes, it reconnects.
+// changes, it reconnects. If it cannot dial the leader, a follower relays it.
 //
-//   - After a leader change, the connection resumes its session. It keeps its exclusive queues, its
-//     consumers and its unacknowledged deliveries, and no message is repeated.
+//   - After a leader change or a pause of up to 10 s, the connection resumes its session. It keeps its
+//     exclusive queues, its consumers and its unacknowledged deliveries, and no message is repeated.
 //   - If it cannot, it restores its channels, declared topology and consumers, and reports a [Loss].
 //     Unacknowledged messages are then delivered again, so delivery is at least once. Settling the
 //     earlier delivery fails with [ErrStaleDelivery].

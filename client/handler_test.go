@@ -162,9 +162,9 @@ func TestHandleSettlesEverythingBeforeItReturns(t *testing.T) {
 		})()
 		s.cluster.Crash(s.cluster.Leader(), 0)
 		s.expectReady("q", "aborted", "prefetched", "untouched")
-		for i, m := range s.peek("q", client.Peek{Limit: 3}) {
-			if want := []uint32{1, 0, 0}[i]; m.Deliveries != want {
-				s.Errorf("%s was requeued %d times, want %d", m.Body, m.Deliveries, want)
+		for _, m := range s.peek("q", client.Peek{Limit: 3}) {
+			if m.Deliveries != 0 {
+				s.Errorf("%s has used %d attempts, want none", m.Body, m.Deliveries)
 			}
 		}
 	})
@@ -205,6 +205,9 @@ func TestHandleStopsWithoutABroker(t *testing.T) {
 			}
 			time.Sleep(outage)
 			stop()
+			for range 6 { // until the session has ended
+				s.advance()
+			}
 			s.cluster.Net.Heal()
 			time.Sleep(10 * time.Second)
 			s.expectReady("q", "a", "b")

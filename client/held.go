@@ -10,6 +10,7 @@ import (
 type held struct {
 	tag      uint64
 	consumer *Consumer // nil for a get
+	job      *job      // nil unless Handle has called a handler
 	offset   uint64    // in a stream
 	ticket   [native.MaxTicketBytes]byte
 	length   uint8 // of ticket
@@ -56,13 +57,23 @@ func (h *heldList) remove(tags ...uint64) {
 			}
 		}
 		if e := &h.list[i]; !e.removed {
-			e.removed, e.consumer, h.n = true, nil, h.n-1
+			e.removed, e.consumer, e.job, h.n = true, nil, nil, h.n-1
 		}
 		i++
 	}
 	if len(h.list) > 2*h.n+spareHeld {
 		h.keep(func(*held) bool { return true })
 	}
+}
+
+// within returns the tags in a range.
+func (h *heldList) within(r native.Range) (tags []uint64) {
+	for i := h.search(r.From); i < len(h.list) && h.list[i].tag <= r.To; i++ {
+		if !h.list[i].removed {
+			tags = append(tags, h.list[i].tag)
+		}
+	}
+	return tags
 }
 
 // keep removes the entries for which wanted returns false.

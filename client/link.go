@@ -2,9 +2,9 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,6 +36,7 @@ type link struct {
 
 	abandoned  abandonedConsumers // guarded by the Connection's mu
 	lossReason string             // why the session was not resumed in full; guarded by the Connection's mu
+	silentFor  time.Duration      // before the link failed; accessed only by the supervisor goroutine
 	report     *report            // nil unless the session waits for its response; accessed only by the reader goroutine
 
 	once  sync.Once
@@ -50,12 +51,25 @@ const (
 	maxUploadBytes = 1 << 30
 )
 
+// fail ends the link. A closed socket would end the session, so it stays open if the client can resume
+// that; see session.sockets.
 func (l *link) fail(err error) {
 	l.once.Do(func() {
 		l.cause = err
 		close(l.dead)
-		l.conn.Close()
+		unreadable := errors.Is(err, ErrProtocol) || errors.Is(err, native.ErrMalformed) || errors.Is(err, native.ErrFrameTooLarge)
+		if !l.hello.Resumes || unreadable || l.conn.SetDeadline(time.Unix(1, 0)) != nil {
+			l.conn.Close()
+		}
 	})
+}
+
+// silence returns how long the pending read has waited, or 0 if there is none.
+func (l *link) silence() time.Duration {
+	if since := l.silentSince.Load(); since != 0 {
+		return time.Duration(l.age() - since)
+	}
+	return 0
 }
 
 func (l *link) isDead() bool {
@@ -106,8 +120,8 @@ func (f *notLeaderError) Error() string {
 
 // open dials addr, performs the handshake and opens the control channel, which only the leader
 // allows. It returns a *notLeaderError for any other node, and an *Error if the broker rejects the
-// connection.
-func open(ctx context.Context, o *options, addr string, hello []byte) (made *link, err error) {
+// connection. secret is that of the session to resume, or nil.
+func open(ctx context.Context, o *options, addr string, hello native.Frame, secret []byte) (made *link, err error) {
 	ctx, cancel := context.WithTimeout(ctx, o.connectTimeout)
 	defer cancel()
 	conn, err := o.connect(ctx, addr)
@@ -126,7 +140,8 @@ func open(ctx context.Context, o *options, addr string, hello []byte) (made *lin
 	}()
 	l := &link{conn: conn, addr: addr, began: time.Now(), wake: make(chan struct{}, 1), dead: make(chan struct{}), uploads: map[uint64][]byte{}}
 	l.frames = native.NewReader(l, native.DefaultFrameMax)
-	if _, err := conn.Write(native.Append(slices.Clip(hello), &native.ChannelOpen{Head: controlHead(4)})); err != nil {
+	control := &native.ResumingChannelOpen{ChannelOpen: native.ChannelOpen{Head: controlHead(4)}, Secret: secret}
+	if _, err := conn.Write(native.Append(native.Append(nil, hello), control)); err != nil {
 		return nil, fmt.Errorf("%s: %w", addr, err)
 	}
 	for first := true; ; first = false {

@@ -82,8 +82,8 @@ func (g *tokenGrace) review(failed failedProbes, final error) (time.Duration, er
 // errNoToken marks a failure of the function given to WithToken.
 var errNoToken = errors.New("cannot get a token")
 
-// hello returns the encoded frame that is sent first on every network connection.
-func (o *options) hello(ctx context.Context, as login) ([]byte, error) {
+// hello returns the frame that is sent first on every network connection.
+func (o *options) hello(ctx context.Context, as login) (*native.Hello, error) {
 	if as.token != nil {
 		ctx, cancel := context.WithTimeout(ctx, tokenTimeout)
 		defer cancel()
@@ -101,7 +101,7 @@ func (o *options) hello(ctx context.Context, as login) ([]byte, error) {
 	if as.mechanism == "PLAIN" {
 		hello.Response = []byte("\x00" + as.user + "\x00" + as.secret)
 	}
-	return native.Append(nil, &hello), nil
+	return &hello, nil
 }
 
 // UpdateSecret replaces the token that the connection logged in with by a newer one for the same

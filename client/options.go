@@ -61,8 +61,8 @@ type Option func(*options)
 func WithVhost(name string) Option { return func(o *options) { o.vhost = name } }
 
 // WithHeartbeat sets the heartbeat interval, rounded up to whole seconds. If no data arrives for
-// two intervals, the client drops the network connection and reconnects. Zero disables heartbeats.
-// The default is [DefaultHeartbeat].
+// two intervals, the client reconnects. The leader keeps the session of a silent client for two
+// intervals, and at least 15 s. Zero disables heartbeats. The default is [DefaultHeartbeat].
 func WithHeartbeat(d time.Duration) Option { return func(o *options) { o.heartbeat = d } }
 
 // WithDialer sets the function that opens network connections, for example to use a proxy or an

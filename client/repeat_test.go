@@ -100,7 +100,7 @@ var harmlessRepetitions = slices.Concat(
 	// They read, or only affect their network connection.
 	[]native.Type{native.TypeHello, native.TypeHeartbeat, native.TypeChannelOpen, native.TypeChannelClose, native.TypeQos,
 		native.TypeConsume, native.TypeCancel, native.TypeList, native.TypeClusterStatus, native.TypePeek,
-		native.TypeBodyPart, native.TypeUpdateSecret, native.TypeObserve, native.TypeGuard, native.TypeResume},
+		native.TypeBodyPart, native.TypeUpdateSecret, native.TypeObserve, native.TypeGuard, native.TypeResume, native.TypeExpired},
 	// They are resent only for deliveries that the next leader still has, or only the broker sends
 	// them.
 	[]native.Type{native.TypeAck, native.TypeNack, native.TypeDeliver, native.TypeRedirect, native.TypeReturn, native.TypeFlow})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -12,15 +13,18 @@ import (
 )
 
 // When a network connection ends, the session is suspended: its deliveries stay valid, and their
-// settlements wait. The next leader's response to a report resolves what is kept. Only then does
+// settlements wait. The leader's response to a report resolves what is kept. Only then does
 // the new network connection carry settlements.
 
 // settleTimeout is how long a settlement waits for a suspended session before it fails. It is still
 // sent if the session resumes later.
 const settleTimeout = 10 * time.Second
 
-// session is the state with which a Connection continues under the next leader. The connection's mu
-// guards all fields except secret and live.
+// maxFormerSockets limits session.sockets.
+const maxFormerSockets = 8
+
+// session is the state with which a Connection continues on its next network connection. The
+// connection's mu guards all fields except secret and live.
 type session struct {
 	secret  []byte
 	resumes bool // the node of the latest network connection knows native.Resume
@@ -30,6 +34,38 @@ type session struct {
 
 	outage  *time.Timer // runs while the session is suspended
 	overdue bool        // outage has expired
+	// isolation runs with outage. It expires once no node has answered for so long that a leader
+	// would have ended the session.
+	isolation *time.Timer
+
+	// sockets holds those of the links that have failed since a leader last answered a report. The
+	// leader may have the session on any of them, and would end it if that one closed.
+	sockets []net.Conn
+}
+
+// closeFormerSockets empties session.sockets.
+func (c *Connection) closeFormerSockets() {
+	c.mu.Lock()
+	sockets := c.session.sockets
+	c.session.sockets = nil
+	c.mu.Unlock()
+	for _, socket := range sockets {
+		socket.Close()
+	}
+}
+
+// keepSocket adds the socket of a failed link to session.sockets.
+func (c *Connection) keepSocket(l *link) {
+	c.mu.Lock()
+	var oldest net.Conn
+	if len(c.session.sockets) == maxFormerSockets {
+		oldest, c.session.sockets = c.session.sockets[0], c.session.sockets[1:]
+	}
+	c.session.sockets = append(c.session.sockets, l.conn)
+	c.mu.Unlock()
+	if oldest != nil {
+		oldest.Close()
+	}
 }
 
 // liveLink returns the network connection that carries settlements, or nil. The caller holds mu.
@@ -66,7 +102,7 @@ func (c *Connection) awaitLive(ctx context.Context, stop <-chan struct{}) *link 
 
 // suspend keeps the settlements that an ended network connection has left unanswered. The caller
 // holds mu.
-func (c *Connection) suspend() {
+func (c *Connection) suspend(l *link) {
 	for _, rid := range slices.Sorted(maps.Keys(c.settling)) {
 		if s := c.settling[rid]; s.frames > 0 && !s.finished {
 			s.frames, c.unsent = 0, append(c.unsent, s)
@@ -86,16 +122,38 @@ func (c *Connection) suspend() {
 		}
 	})
 	c.session.outage = outage
+	c.session.isolation = time.AfterFunc(native.SessionSilence-l.silentFor, func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.session.outage != outage {
+			return
+		}
+		for _, ch := range c.channels {
+			for e := range ch.held.all {
+				e.job.lose(errIsolated)
+			}
+		}
+	})
+}
+
+var errIsolated = fmt.Errorf("%w: no node has answered for %v", ErrStaleDelivery, native.SessionSilence)
+
+// noteAnswer records that a node has answered a probe. The caller holds mu.
+func (c *Connection) noteAnswer() {
+	if c.session.outage != nil {
+		c.session.isolation.Reset(native.SessionSilence)
+	}
 }
 
 func (c *Connection) overdueError() error {
 	return fmt.Errorf("%w: no leader was reached for %v (last error: %v)", ErrOutcomeUnknown, settleTimeout, c.lastErr)
 }
 
-// endOutage stops the timer of suspend. The caller holds mu.
+// endOutage stops the timers of suspend. The caller holds mu.
 func (c *Connection) endOutage() {
 	if c.session.outage != nil {
 		c.session.outage.Stop()
+		c.session.isolation.Stop()
 	}
 	c.session.outage, c.session.overdue = nil, false
 }
@@ -199,6 +257,7 @@ func (c *Connection) handleResumeReply(l *link, ok *native.ResumeOK) error {
 	case r != nil && ok.Resumed && (len(ok.Consumers) != len(r.Consumers) || len(ok.Deliveries) != len(r.Deliveries)):
 		return fmt.Errorf("%w: the response to resume does not match the report", ErrProtocol)
 	}
+	c.closeFormerSockets()
 	c.mu.Lock()
 	if l.lossReason == "" {
 		l.lossReason = ok.Reason
@@ -229,6 +288,9 @@ func (c *Connection) resolve(l *link, r *report, ok *native.ResumeOK) {
 		ch.held.keep(func(e *held) bool {
 			if e.fate == native.HeldLost && (e.consumer == nil || !e.consumer.autoAck) {
 				c.lostDeliveries++
+			}
+			if e.fate != native.HeldKept {
+				e.job.lose(ErrStaleDelivery)
 			}
 			return e.fate == native.HeldKept
 		})
@@ -288,12 +350,13 @@ func (c *Connection) markFates(l *link, r *report, ok *native.ResumeOK) (affecte
 func (c *Connection) resolveSettlements(resumed bool) {
 	c.collectSettlements()
 	c.unsent = slices.DeleteFunc(c.unsent, func(s *settlement) bool {
-		requeues := s.how == settleRequeue || s.how == settleUnseen
 		s.tags = slices.DeleteFunc(s.tags, func(tag uint64) bool {
 			e := s.ch.held.find(tag)
 			if e != nil && e.fate == native.HeldKept {
 				return false
 			}
+			// A handler that was interrupted meanwhile has not chosen to requeue its delivery.
+			requeues := s.how == settleRequeue || s.how == settleUnseen && (s.sent || e == nil || e.job == nil)
 			// A requeue that has taken effect also shows as a lost delivery.
 			if gone := e != nil && e.fate == native.HeldGone; !gone && !(requeues && resumed) {
 				s.fail(tag)

@@ -7,6 +7,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"github.com/warrenmq/warren/protocol/native"
 )
 
 // minProbeWait is how long a round waits for the other nodes after one has replied that it is not
@@ -31,12 +33,13 @@ type search struct {
 	cancel context.CancelFunc
 
 	answers chan probeResult
-	running map[string]bool // by address
-	failed  failedProbes    // the latest failure of each address since the last round
+	running map[string]bool // by address, or by relay.String
+	relays  relays
+	failed  failedProbes // the latest failure of each address since the last round
 }
 
 type probeResult struct {
-	addr string
+	addr string // as in search.running
 	link *link
 	err  error
 }
@@ -51,6 +54,7 @@ func (c *Connection) newSearch(ctx context.Context, last string) *search {
 			return c.o.dial(ctx, addr)
 		}
 	}
+	s.o.dial = s.relays.watchDials(s.o.dial)
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	return s
 }
@@ -80,16 +84,29 @@ func (s *search) round() (*link, failedProbes) {
 	if s.last != "" {
 		timeout = time.After(c.o.connectTimeout)
 	}
+	var secret []byte
+	if s.last != "" {
+		secret = c.session.secret
+	}
 	asked := map[string]bool{}
-	ask := func(addr string) {
-		if addr == "" || asked[addr] || s.running[addr] || len(asked) >= maxServers {
+	probe := func(name, addr string, hello native.Frame) {
+		if addr == "" || asked[name] || s.running[name] || len(asked) >= 2*maxServers {
 			return
 		}
-		asked[addr], s.running[addr] = true, true
+		asked[name], s.running[name] = true, true
 		go func() {
-			l, err := open(s.ctx, &s.o, addr, hello)
-			s.answers <- probeResult{addr, l, err}
+			l, err := open(s.ctx, &s.o, addr, hello, secret)
+			s.answers <- probeResult{name, l, err}
 		}()
+	}
+	ask := func(addr string) { probe(addr, addr, hello) }
+	var nextRelay <-chan time.Time
+	askRelays := func() {
+		var due []relay
+		due, nextRelay = s.relays.due()
+		for _, r := range due {
+			probe(r.String(), r.follower, &native.RelayHello{Hello: *hello, Unreachable: r.leader})
+		}
 	}
 	for _, addr := range known {
 		ask(addr)
@@ -98,12 +115,15 @@ func (s *search) round() (*link, failedProbes) {
 		select {
 		case <-timeout:
 			return nil, s.takeFailures()
+		case <-nextRelay:
+			askRelays()
 		case a := <-s.answers:
 			if l := s.receive(a); l != nil {
 				return l, nil
 			}
 			if f, ok := errors.AsType[*notLeaderError](a.err); ok {
 				ask(f.leader)
+				askRelays()
 				// While another leader is probably answering, the followers need not be asked again soon.
 				if !redirected && (s.last == "" || f.leader == s.last || !s.running[f.leader]) {
 					redirected, timeout = true, time.After(minProbeWait)
@@ -142,6 +162,7 @@ func (s *search) receive(a probeResult) *link {
 	}
 	if f, ok := errors.AsType[*notLeaderError](a.err); ok {
 		s.conn.recordRedirect(f)
+		s.relays.noteRedirect(a.addr, f.leader)
 	}
 	s.failed = slices.DeleteFunc(s.failed, func(p failedProbe) bool { return p.addr == a.addr })
 	s.failed = append(s.failed, failedProbe{a.addr, a.err, s.ctx.Err() != nil})

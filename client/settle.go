@@ -311,6 +311,22 @@ func (c *Connection) handleSettleReply(r *native.SettleOK) error {
 	return nil
 }
 
+var errTimedOut = fmt.Errorf("%w: a delivery was not settled within the consumer timeout", ErrCancelled)
+
+// handleExpired forgets the deliveries that have timed out.
+func (c *Connection) handleExpired(f *native.Expired) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	ch := c.channels[f.Channel]
+	for i := 0; ch != nil && i < len(f.Ranges); i++ {
+		tags := ch.held.within(f.Ranges[i])
+		for _, tag := range tags {
+			ch.held.find(tag).job.lose(errTimedOut)
+		}
+		ch.held.remove(tags...)
+	}
+}
+
 // failSettlements makes the callers stop waiting for the settlements of a suspended session, which
 // are still sent if it resumes. The caller holds mu.
 func (c *Connection) failSettlements(err error) {

@@ -93,8 +93,8 @@ func (ch *Channel) noteStreamRequeue(tag uint64) (removed held, ok bool) {
 
 // confirm handles the broker's first confirmation of the consumer. The caller holds the connection's
 // mu.
-func (s *Consumer) confirm(ok *native.StreamConsumeOK) {
-	s.confirmed = true
+func (s *Consumer) confirm(ok *native.SoleConsumeOK) {
+	s.confirmed, s.sole = true, ok.Sole
 	if s.ch.consumers[s.Tag()] != s { // the consumer is ending
 		return
 	}

@@ -72,7 +72,7 @@ func TestEachNodeResumesItsOwnSession(t *testing.T) {
 	}
 	for i, node := range []int{0, 1, 0, 1} {
 		f.lead(node)
-		l, err := open(t.Context(), &o, f.addrs()[node], hello)
+		l, err := open(t.Context(), &o, f.addrs()[node], hello, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

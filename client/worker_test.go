@@ -200,7 +200,7 @@ func TestCrashingJobUsesNoAttemptOfOthers(t *testing.T) {
 				return ctx.Err()
 			})
 		}()
-		for range 5 {
+		for range 16 {
 			s.advance()
 		}
 		if got := s.failures(); !slices.Equal(got, []uint32{1, 0, 0}) {

@@ -1,0 +1,147 @@
+package resume
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/amqp/amqptest"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+const timedOutText = "delivery acknowledgement on channel 1 timed out. Timeout value used: 2000 ms. " +
+	"This timeout value can be configured, see consumers doc guide to learn more"
+
+func withConsumerTimeout(c *server.Config) { c.Broker.ConsumerTimeout = 2 * time.Second }
+
+func TestChannelClosesIfATimeoutIsIgnored(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		ch := c.connect()
+		queueOf(ch, "q", 2, nil)
+		subscribe(ch, "q", 1, "1")
+		ch.Expect(amqp091.BasicCancelID)
+		ch.Nothing(2 * time.Second)
+		ch.ExpectClose(amqp091.PreconditionFailed, 0, timedOutText)
+		ch.Reopen()
+		subscribe(ch, "q", 2, "1", "2")
+	}, withConsumerTimeout)
+}
+
+func TestChannelStaysOpenOnlyIfEveryConsumerIsReplaced(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		all, some := c.connect(), c.connect()
+		for queue, ch := range map[string]*amqptest.Channel{"all": all, "some": some} {
+			queueOf(ch, queue, 2, nil)
+			queueOf(ch, queue+"-empty", 0, nil)
+			ch.Qos(1, false)
+			for _, body := range []string{"1", "2"} {
+				ch.Consume(queue, body)
+				ch.ExpectBodies(body)
+			}
+		}
+		for _, ch := range []*amqptest.Channel{all, some} {
+			ch.Expect(amqp091.BasicCancelID)
+			ch.Expect(amqp091.BasicCancelID)
+			ch.Consume("all-empty", "1")
+		}
+		all.Consume("all-empty", "2")
+		some.ExpectClose(amqp091.PreconditionFailed, 0, timedOutText)
+		all.Nothing(10 * time.Second)
+	}, withConsumerTimeout)
+}
+
+func TestTimeoutClosesAChannelOfAmqplibAtOnce(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		socket, err := c.DialAMQP(t.Context(), "client", c.nodes[third])
+		c.check(err)
+		conn := amqptest.On(t, socket)
+		conn.Start()
+		conn.Send(0, &amqp091.ConnectionStartOk{Mechanism: "PLAIN", Response: "\x00guest\x00guest", Locale: "en_US",
+			ClientProperties: amqptest.Table(t, amqp091.Map{"product": "amqplib", "capabilities": amqptest.Everything})})
+		conn.Expect(0, amqp091.ConnectionTuneID)
+		conn.Send(0, &amqp091.ConnectionTuneOk{ChannelMax: 2047, FrameMax: 4096})
+		conn.OpenVhost(amqptest.Options{})
+		ch := conn.Channel(1)
+		queueOf(ch, "q", 1, nil)
+		subscribe(ch, "q", 1, "1")
+		if before := ch.ExpectClose(amqp091.PreconditionFailed, 0, timedOutText); len(before) > 0 {
+			t.Errorf("got %s before the close, want nothing", amqptest.Describe(before[0].Method))
+		}
+	}, withConsumerTimeout)
+}
+
+func TestSettlingAfterATimeoutDoesNothing(t *testing.T) {
+	onEachFailover(t, func(t *testing.T, c *testCluster) {
+		ch := c.connect()
+		queueOf(ch, "q", 1, nil)
+		queueOf(ch, "other", 0, nil)
+		subscribe(ch, "q", 1, "1")
+		ch.Expect(amqp091.BasicCancelID)
+		ch.Consume("other", "other")
+		c.failOver()
+		ch.Ack(1, false)
+		ch.Ack(1, true)
+		ch.Nack(1, false, false)
+		ch.ExpectDepth("q", 1)
+		ch.Refused(&amqp091.BasicAck{DeliveryTag: 2}, amqp091.PreconditionFailed, "unknown delivery tag 2")
+	}, withConsumerTimeout)
+}
+
+func TestTransactionCannotSettleAfterATimeout(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		ch := c.connect()
+		queueOf(ch, "q", 1, nil)
+		subscribe(ch, "q", 1, "1")
+		ch.Call(&amqp091.TxSelect{})
+		ch.Expect(amqp091.BasicCancelID)
+		ch.Refused(&amqp091.BasicAck{DeliveryTag: 1}, amqp091.PreconditionFailed, timedOutText)
+	}, withConsumerTimeout)
+}
+
+func TestGetTimesOut(t *testing.T) {
+	for name, changeLeader := range map[string]bool{"under one leader": false, "across a leader change": true} {
+		t.Run(name, func(t *testing.T) {
+			onCluster(t, func(t *testing.T, c *testCluster) {
+				hung, other := c.connect(), c.connect()
+				queueOf(hung, "q", 2, nil)
+				hung.MustGet("q")
+				other.Get("q", true)
+				if changeLeader {
+					c.failOver()
+				}
+				c.pass(4 * time.Second)
+				if d := other.MustGet("q"); d.Text() != "1" {
+					t.Errorf("got message %q, want the one that timed out", d.Text())
+				}
+				hung.ExpectClose(amqp091.PreconditionFailed, 0, timedOutText)
+			}, withConsumerTimeout)
+		})
+	}
+}
+
+func TestGetOfAGoClientTimesOut(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		g := c.dial("worker")
+		defer g.close()
+		g.fill(client.Queue{Name: "q", Durable: true}, 1)
+		late, err := g.Get(g.ctx, "q", false)
+		c.check(err)
+		c.pass(4 * time.Second)
+		again, err := g.Get(g.ctx, "q", false)
+		if again == nil || again.Attempt != 2 {
+			t.Fatalf("got %+v and error %v, want a second attempt", again, err)
+		}
+		tx := g.Tx()
+		tx.Ack(late)
+		_, commitErr := tx.Commit(g.ctx)
+		for _, err := range []error{commitErr, late.Ack(g.ctx)} {
+			if !errors.Is(err, client.ErrPreconditionFailed) || !strings.Contains(err.Error(), "timed out") {
+				t.Errorf("got %v, want an error that names the timeout", err)
+			}
+		}
+		c.check(again.Ack(g.ctx))
+	}, withConsumerTimeout)
+}
