@@ -6,6 +6,6 @@
 //
 // The package is skipped with -short, and TEST_FULL=1 adds repetitions. With -long the tests run at
 // full size and also assert on speed, which needs an idle machine. The script figures.sh runs the
-// backlog measurements. The tests with the build tag clients need pika, amqplib and Qpid Proton;
-// .ci/failover and .ci/amqp10 provide these and run them.
+// backlog measurements. The tests with the build tag clients need client libraries and frameworks;
+// .ci/failover, .ci/workers and .ci/amqp10 provide these and run them.
 package failover
