@@ -67,7 +67,18 @@ func startAMQP(c *Cluster, h *history.History, origin time.Time, seed uint64) *a
 		a.mqtt = startMQTT(c, h, seed)
 	}
 	a.watchStreams()
+	a.startWorkers()
 	return a
+}
+
+// startWorkers starts the workers whose jobs must use no attempt, once every node guarantees that.
+func (a *amqpClients) startWorkers() {
+	up := a.cluster.Up()
+	if len(up) == Nodes && !slices.ContainsFunc(up, func(i int) bool {
+		return a.cluster.Server(i).Machine().FeatureLevel() < fsm.MaxFeatureLevel()
+	}) {
+		a.StartWorkers()
+	}
 }
 
 // watchStreams starts the clients of streams once the feature level allows it, and shows the checker
@@ -91,6 +102,7 @@ func (a *amqpClients) watchStreams() {
 // beforeFault lets the next fault find operations in flight, if a burst is due. native may be nil.
 func (a *amqpClients) beforeFault(ctx context.Context, native *nativecheck.Workload) {
 	a.watchStreams()
+	a.startWorkers()
 	if a.faults++; a.cluster.failovers || a.faults%burstEvery == 1 {
 		a.Burst(burstLength)
 		if a.mqtt != nil {

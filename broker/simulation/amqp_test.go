@@ -1,7 +1,11 @@
 package simulation
 
 import (
+	"context"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 )
@@ -22,4 +26,28 @@ func TestEveryNodeServesAMQP(t *testing.T) {
 			conn.Close()
 		}
 	})
+}
+
+// The AMQP workers' jobs use no attempt when their nodes stop. A planted crash shows that the check
+// would notice.
+func TestOnlyCrashesOfAMQPWorkersUseAttempts(t *testing.T) {
+	for _, crash := range []bool{false, true} {
+		r := simulate(t, *first, func(c *Cluster) {
+			c.failovers = true
+			c.Harm = func(ctx context.Context, n *Nemesis) {
+				pause(ctx, time.Second)
+				n.amqp.startWorkers()
+				pause(ctx, 3*time.Second)
+				if crash {
+					c.Net.reset(func(c *conn) bool { return strings.HasPrefix(c.from, "ac-work") })
+				} else {
+					n.rollingRestart(ctx, 0)
+				}
+			}
+		})
+		used := slices.ContainsFunc(r.Violations, func(v string) bool { return strings.Contains(v, "ATTEMPT: job ac-work") })
+		if used != crash || !crash && len(r.Violations) > 0 {
+			t.Errorf("workers crash: %t; got violations %q", crash, r.Violations)
+		}
+	}
 }

@@ -23,6 +23,10 @@
 // kinds of client, with faults that mostly change the leader. A run of ten seeds or more fails if
 // either kind survived too few leader changes; -v prints the numbers.
 //
+// Two faults aim at workers: a client freeze silences native clients for up to 10 s, and a repeated
+// transfer changes the leader up to six times, with pauses below 0.4 s. No consumer may end without a
+// cause, and no stop or leader change may use an attempt.
+//
 // Two work queues have fair keys, and one of them has every limit on deliveries and is paused. Their
 // workers check the limits and the turns against the deliveries that they could acknowledge.
 //

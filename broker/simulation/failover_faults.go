@@ -11,6 +11,8 @@ var failoverFaults = []fault{
 	{"crash", 12, (*Nemesis).crash},
 	{"transfer", 12, (*Nemesis).transfer},
 	{"repeated failover", 10, (*Nemesis).repeatFailover},
+	{"repeated transfer", 5, (*Nemesis).repeatTransfer},
+	{"client freeze", 4, (*Nemesis).freezeClients},
 	{"failover with an impaired follower", 8, (*Nemesis).impairFollower},
 	{"restart", 4, (*Nemesis).restart},
 	{"partition", 6, (*Nemesis).partition},
@@ -45,6 +47,16 @@ func (n *Nemesis) repeatFailover(ctx context.Context, _ int) {
 			time.Sleep(time.Millisecond)
 		}
 		pause(ctx, n.between(0, 40*time.Millisecond))
+	}
+}
+
+// repeatTransfer transfers the leadership several times. Half of the pauses are so short that the new
+// leader is still resuming sessions.
+func (n *Nemesis) repeatTransfer(ctx context.Context, _ int) {
+	for range 3 + n.rand.IntN(4) {
+		await(time.Second, func() bool { return n.cluster.Leader() >= 0 })
+		n.transfer(ctx, 0)
+		pause(ctx, n.between(0, [...]time.Duration{30 * time.Millisecond, 350 * time.Millisecond}[n.rand.IntN(2)]))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/test/nativecheck"
@@ -20,7 +21,7 @@ const resetDelay = 10 * time.Millisecond
 func (n *Nemesis) startNative() {
 	c := n.cluster
 	if n.native != nil || !slices.ContainsFunc(c.Up(), func(i int) bool {
-		return c.Server(i).Machine().FeatureLevel() >= fsm.LevelClients
+		return c.Server(i).Machine().FeatureLevel() == fsm.MaxFeatureLevel()
 	}) {
 		return
 	}
@@ -30,6 +31,29 @@ func (n *Nemesis) startNative() {
 		Dial: func(ctx context.Context, host, address string) (net.Conn, error) {
 			return c.Net.Attach(host).Dial(ctx, address)
 		}})
+}
+
+// freezeClients silences some native clients. One time in three, the leader changes meanwhile, and
+// again as they return.
+func (n *Nemesis) freezeClients(ctx context.Context, _ int) {
+	if n.native == nil {
+		return
+	}
+	frozen, cancel := context.WithTimeout(ctx, n.between(time.Second, nativecheck.MaxFreeze))
+	defer cancel()
+	thaw := n.native.Freeze()
+	var thawing sync.WaitGroup
+	defer thawing.Wait()
+	thawing.Go(func() {
+		<-frozen.Done()
+		thaw()
+	})
+	if n.rand.IntN(3) == 0 {
+		pause(frozen, n.between(0, 3*time.Second))
+		n.changeLeader(ctx)
+		<-frozen.Done()
+		n.repeatTransfer(ctx, 0)
+	}
 }
 
 // awaitClientRecordsDeleted checks that no native session outlasts its client. The clients must have

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -32,6 +33,7 @@ func TestPlantedNativeFaults(t *testing.T) {
 		"gap":      {"LOST: nc-sub2", dropDuringBurst("nc-sub2")},
 		"lost job": {"LOST: no native worker", dropDuringBurst("nc-jobs")},
 		"repeat":   {"DUPLICATE: nc-", repeatFirstMessage},
+		"cancelled consumer": {"ENDED: nc-work", replaceJobQueue},
 		"Loss without a recorded fault": {"UNJUSTIFIED LOSS: nc-sub2", func(_ context.Context, n *Nemesis) {
 			n.cluster.Net.Reset("nc-sub2")
 		}},
@@ -73,6 +75,17 @@ func repeatFirstMessage(ctx context.Context, n *Nemesis) {
 	}
 }
 
+// replaceJobQueue makes the broker cancel the workers' consumers. A failure plants nothing.
+func replaceJobQueue(ctx context.Context, n *Nemesis) {
+	w := &Workload{cluster: n.cluster}
+	if a := w.connect(ctx, "deleter", n.rand); a != nil {
+		_, _ = a.ch.DeleteQueue(ctx, "nc-jobs", false, false)
+		_, _ = a.ch.DeclareQueue(ctx, client.Queue{Name: "nc-jobs", Durable: true})
+		_ = a.ch.Bind(ctx, "nc-feed", "nc-jobs", "", nil)
+		_ = a.conn.Close(ctx)
+	}
+}
+
 // Random faults rarely keep a client away from a new leader for long enough.
 func TestLateNativeClientsAreJustified(t *testing.T) {
 	for _, away := range []time.Duration{4 * time.Second, 18 * time.Second} {
@@ -89,6 +102,43 @@ func TestLateNativeClientsAreJustified(t *testing.T) {
 		if len(r.Violations) > 0 || r.native.Losses[nativecheck.Late] == 0 {
 			t.Errorf("away for %v: got violations %q and losses %v, want only late clients", away, r.Violations, r.native.Losses)
 		}
+	}
+}
+
+func TestFrozenNativeClientsLoseNothing(t *testing.T) {
+	r := simulateNative(t, func(ctx context.Context, n *Nemesis) {
+		for _, length := range []time.Duration{3 * time.Second, nativecheck.MaxFreeze} {
+			n.native.Burst(burstLength)
+			pause(ctx, burstLead)
+			thaw := n.native.Freeze()
+			pause(ctx, length)
+			thaw()
+			pause(ctx, time.Second)
+		}
+	})
+	if len(r.Violations) > 0 || len(r.native.Losses) > 0 {
+		t.Errorf("got violations %q and losses %v, want none", r.Violations, r.native.Losses)
+	}
+}
+
+// A late client's resumption waits for the log, so a transfer can end the leadership in the middle of it.
+func TestConsumersOutlastTransferWhileResuming(t *testing.T) {
+	r := simulateNative(t, func(ctx context.Context, n *Nemesis) {
+		ctx = context.WithoutCancel(ctx) // the rounds outlast faultDuration
+		for delay := range 12 {
+			thaw := n.native.Freeze()
+			n.transfer(ctx, 0)
+			pause(ctx, 2500*time.Millisecond)
+			var thawing sync.WaitGroup
+			thawing.Go(thaw)
+			pause(ctx, time.Duration(delay)*time.Millisecond/2)
+			n.transfer(ctx, 0)
+			thawing.Wait()
+			pause(ctx, 500*time.Millisecond)
+		}
+	})
+	if len(r.Violations) > 0 {
+		t.Errorf("got violations %q", r.Violations)
 	}
 }
 

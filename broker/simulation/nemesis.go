@@ -48,6 +48,8 @@ var usualFaults = []fault{
 	{"restart", 3, (*Nemesis).restart},
 	{"rolling restart", 1, (*Nemesis).rollingRestart},
 	{"transfer", 2, (*Nemesis).transfer},
+	{"repeated transfer", 2, (*Nemesis).repeatTransfer},
+	{"client freeze", 2, (*Nemesis).freezeClients},
 	{"snapshot", 3, (*Nemesis).snapshot},
 	{"reset", 2, (*Nemesis).reset},
 	{"clock", 3, (*Nemesis).skewClock},

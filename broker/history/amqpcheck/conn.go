@@ -262,9 +262,9 @@ func (c *conn) close() {
 }
 
 // run runs each script on a series of channels until life ends, and then closes the connection.
-// Some connections are abandoned in the middle of their work instead.
-func (c *conn) run(life context.Context, scripts []script, r *rand.Rand) {
-	if deadline, _ := life.Deadline(); r.IntN(4) == 0 {
+// With mayCrash, some connections are abandoned in the middle of their work instead.
+func (c *conn) run(life context.Context, scripts []script, mayCrash bool, r *rand.Rand) {
+	if deadline, _ := life.Deadline(); mayCrash && r.IntN(4) == 0 {
 		defer time.AfterFunc(time.Until(deadline), c.abandon).Stop()
 	}
 	var running sync.WaitGroup

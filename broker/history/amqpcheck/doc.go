@@ -15,6 +15,10 @@
 //     Only one of its consumers receives messages.
 //   - Retention removes what exceeds the size or age limit, and nothing else.
 //
+// After [Workload.StartWorkers], each node has a worker that holds prefetched jobs with a single
+// attempt. The workers never crash or requeue, so their dead-letter queue must stay empty, whichever
+// node stops or leads.
+//
 // The clients never repeat a publish, so every duplicate is the broker's. The package reports which
 // connections the broker closed; the caller knows the faults and judges whether a close was
 // justified. The simulation and the chaos runs both use it.

@@ -50,6 +50,11 @@ func TestLedger(t *testing.T) {
 			s.consume("1", s.b, true)
 			s.serve(s.a, s.b)
 		}},
+		{"dead-lettered job", "ATTEMPT", func(s story) {
+			s.publish(1, "")
+			s.deliver("1", s.a, false)
+			s.failed("1")
+		}},
 		{"held by a lost connection", "", func(s story) {
 			s.publish(1, "")
 			s.deliver("1", s.a, false)

@@ -37,10 +37,12 @@ var sharedQueues = []struct {
 	{limitedQueue, limited},
 	{inputQueue, nil},
 	{requestQueue, nil},
+	{jobQueue, oneAttempt},
 }
 
 func declareShared(ch *channel) {
 	ch.call(&amqp091.ExchangeDeclare{Exchange: exchange, Type: "direct", Durable: true})
+	ch.call(&amqp091.QueueDeclare{Queue: failedQueue, Durable: true})
 	for _, q := range sharedQueues {
 		ch.call(&amqp091.QueueDeclare{Queue: q.name, Durable: true, Arguments: table(q.arguments)})
 	}
@@ -56,6 +58,7 @@ func deleteShared(ch *channel) {
 		}
 		ch.call(&amqp091.QueueDelete{Queue: q.name})
 	}
+	ch.call(&amqp091.QueueDelete{Queue: failedQueue})
 	for _, queue := range slices.Sorted(maps.Keys(ch.w.unused)) { // all other clients have stopped
 		ch.call(&amqp091.QueueDelete{Queue: queue})
 	}

@@ -69,6 +69,7 @@ type Workload struct {
 	ledger    *ledger
 	streams   *streamLedger
 	streaming atomic.Bool // StartStreams was called
+	working   atomic.Bool // StartWorkers was called
 
 	running, producing, consuming      context.Context // the end of running closes all sockets
 	stop, stopProducing, stopConsuming context.CancelFunc
@@ -93,6 +94,8 @@ type role struct {
 	life     int      // longest life of a connection, in units of Config.Pace
 	consumes bool
 	drains   bool // the client keeps running until the shared queues are empty
+
+	neverCrashes bool // it ends each connection with the close handshake
 }
 
 // roles lists the clients of each node.
@@ -253,7 +256,7 @@ func (w *Workload) runClient(ctx context.Context, r role, node int, random *rand
 		}
 		if c := w.connect(ctx, fmt.Sprintf("ac-%s%d-%d", r.name, node+1, generation), node, r.consumes); c != nil {
 			life, cancel := context.WithTimeout(ctx, w.paces(random, r.life))
-			c.run(life, scripts, random)
+			c.run(life, scripts, !r.neverCrashes, random)
 			cancel()
 		}
 		sleep(ctx, redialPause+w.paces(random, 2))

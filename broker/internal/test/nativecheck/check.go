@@ -11,6 +11,9 @@ import (
 // heartbeatTimeout bounds the time between the client's and the leader's giving up a connection.
 const heartbeatTimeout = 3 * client.DefaultHeartbeat
 
+// maxDescribed is how many of the latest outages of all workers a violation describes.
+const maxDescribed = 6
+
 // Result holds the figures of a run. Violations are in the history.
 type Result struct {
 	Published int `json:"published"`
@@ -30,6 +33,7 @@ type checker struct {
 }
 
 func check(l *ledger, h *history.History, t *Timeline) Result {
+	t.Troubles = slices.Concat(t.Troubles, l.freezes)
 	c := &checker{l, h, t, Result{Published: len(l.published), Delivered: len(l.receipts), Losses: map[Cause]int{}},
 		map[*loss]int{}}
 	for _, s := range l.sessions {
@@ -135,7 +139,11 @@ func (c *checker) checkRepeat(r *receipt, all []*receipt) {
 // wasLost reports whether a Loss accounts for a delivery. It covers no more than it has counted.
 func (c *checker) wasLost(r *receipt) bool {
 	if r.requeued { // the requeue of a lost delivery can succeed, and no Loss counts it then
-		return slices.ContainsFunc(r.session.outagesDuring(r.received, r.settled), c.excused)
+		end := r.settled
+		if r.interrupted { // the client may notice only afterwards that its connection is silent
+			end = end.Add(heartbeatTimeout)
+		}
+		return slices.ContainsFunc(r.session.outagesDuring(r.received, end), c.excused)
 	}
 	for _, l := range r.session.losses {
 		if r.loss == nil && r.err != nil && l.outage != nil && l.outage.overlaps(r.received, r.settled) &&
@@ -147,11 +155,14 @@ func (c *checker) wasLost(r *receipt) bool {
 	return r.loss != nil
 }
 
-// checkAttempt bounds Delivery.Attempt. A consumer that a fault cuts off fails its buffered messages.
+// checkAttempt bounds Delivery.Attempt. Only the application's own requeue uses an attempt, or what
+// looks like a worker's crash, which also fails the worker's buffered messages.
 func (c *checker) checkAttempt(r *receipt, all []*receipt) {
-	failures := 0
-	for _, other := range all {
-		if other != r && (other.requeued || other.err != nil) {
+	failures, interrupted := 0, 0
+	for _, earlier := range all[:slices.Index(all, r)] {
+		if earlier.interrupted {
+			interrupted++
+		} else if earlier.requeued {
 			failures++
 		}
 	}
@@ -166,15 +177,18 @@ func (c *checker) checkAttempt(r *receipt, all []*receipt) {
 		}
 	}
 	for _, o := range outages {
-		if c.excused(o) {
+		if c.timeline.mayUseAttempts(o) {
 			failures++
 		}
 	}
 	if r.attempt > 1+failures {
 		published := c.published[r.message]
 		outages = slices.DeleteFunc(outages, func(o *outage) bool { return !o.overlaps(published, r.received) })
-		c.history.Violation("ATTEMPT: %s received message %d at %s as attempt %d, want at most %d; %s", r.session.name,
-			r.message, c.timeline.format(r.received), r.attempt, 1+failures, c.timeline.describe(outages))
+		slices.SortFunc(outages, func(a, b *outage) int { return a.Start.Compare(b.Start) })
+		outages = outages[max(len(outages)-maxDescribed, 0):]
+		c.history.Violation("ATTEMPT: %s received message %d at %s as attempt %d, want at most %d (interrupted handlers: %d); %s",
+			r.session.name, r.message, c.timeline.format(r.received), r.attempt, 1+failures, interrupted,
+			c.timeline.describe(outages))
 	}
 }
 

@@ -24,6 +24,10 @@ func newOutage(host string, start, end float64) *outage {
 	return &outage{Period: period(start, end), host: host, since: at(1), breaks: []linkBreak{{at: at(start)}}}
 }
 
+func freezeOf(host string, start, end float64) Trouble {
+	return Trouble{Period: period(start, end), Kind: frozen, Node: -1, Host: host}
+}
+
 func TestCause(t *testing.T) {
 	on := func(kind TroubleKind, node int, start, end float64) Trouble {
 		return Trouble{Period: period(start, end), Kind: kind, Node: node, Host: "a"}
@@ -49,6 +53,10 @@ func TestCause(t *testing.T) {
 		"earlier fault":            {failover(on(Impaired, 0, 2, 4)), newOutage("a", 5, 5.1), deliveryWait, noCause},
 		"follower cut off":         {failover(cut(2, 0), cut(2, 1)), newOutage("a", 5, 5.1), deliveryWait, noCause},
 		"leader without a quorum":  {failover(cut(2, 0), on(Down, 1, 4, 6)), newOutage("a", 5, 5.1), deliveryWait, SameLeader},
+		"freeze":                   {failover(freezeOf("a", 1, 9)), newOutage("a", 3, 9), deliveryWait, noCause},
+		"frozen for a new leader":  {failover(freezeOf("a", 9, 14)), newOutage("a", 11, 14), deliveryWait, Late},
+		"frozen with a queue":      {failover(freezeOf("a", 9, 19)), newOutage("a", 11, 19), queueWait, noCause},
+		"another client frozen":    {failover(freezeOf("b", 9, 14)), newOutage("a", 11, 14), deliveryWait, noCause},
 		"power failure":            {failover(on(Down, 0, 10, 11), on(Down, 1, 10, 10.1), on(Down, 2, 10, 11)), newOutage("a", 10, 10.3), queueWait, ClusterRestart},
 		"nodes down one at a time": {failover(on(Down, 0, 10, 11), on(Down, 1, 8, 9), on(Down, 2, 11.1, 12)), newOutage("a", 10, 11.5), deliveryWait, noCause},
 	} {
@@ -103,6 +111,21 @@ func (s *scene) reset(of *session, reported client.Loss) {
 	if of.outages = append(of.outages, o); reported.Deliveries+len(reported.Queues) > 0 {
 		of.losses = append(of.losses, &loss{reported, o.End, o})
 	}
+}
+
+// freeze silences a session, which gives up its connection after 2 s.
+func (s *scene) freeze(of *session, start, end float64) *outage {
+	o := newOutage(of.host, start+2, end)
+	s.freezes, of.outages = append(s.freezes, freezeOf(of.host, start, end)), append(of.outages, o)
+	return o
+}
+
+// interrupt makes the worker's handler of message 1 return the error of its context, and delivers the
+// message again.
+func (s *scene) interrupt(err error, nextAttempt int) {
+	r := s.find(s.worker, 1)
+	r.requeued, r.interrupted, r.err = true, true, err
+	s.deliver(s.other, 1, 6).attempt = nextAttempt
 }
 
 func TestPlantedFaults(t *testing.T) {
@@ -173,7 +196,29 @@ func TestPlantedFaults(t *testing.T) {
 			s.reset(s.other, client.Loss{})
 			s.find(s.worker, 1).attempt = 2
 		}},
-		"no reconnection": {"NOT RESUMED", func(s *scene) { s.subscriber.outages = nil }},
+		"Loss in a freeze": {"UNJUSTIFIED LOSS", func(s *scene) {
+			s.worker.losses = []*loss{{client.Loss{Deliveries: 1}, at(9), s.freeze(s.worker, 3, 9)}}
+		}},
+		"repeat in a freeze": {"DUPLICATE", func(s *scene) {
+			s.freeze(s.worker, 3, 9)
+			s.deliver(s.other, 1, 5.2)
+		}},
+		"attempt in a freeze": {"ATTEMPT", func(s *scene) {
+			s.freeze(s.other, 3, 9)
+			s.find(s.worker, 2).attempt = 2
+		}},
+		"attempt after a close in a freeze": {"", func(s *scene) {
+			s.freeze(s.other, 3, 9).closing = true
+			s.find(s.worker, 2).attempt = 2
+		}},
+		"attempt of a late worker": {"ATTEMPT", func(s *scene) {
+			s.freeze(s.other, 9, 14)
+			s.find(s.worker, 3).attempt = 2
+		}},
+		"stop of Handle":                      {"", func(s *scene) { s.interrupt(nil, 1) }},
+		"attempt in a stop of Handle":         {"ATTEMPT", func(s *scene) { s.interrupt(nil, 2) }},
+		"handler interrupted without a cause": {"UNJUSTIFIED ERROR", func(s *scene) { s.interrupt(client.ErrStaleDelivery, 1) }},
+		"no reconnection":                     {"NOT RESUMED", func(s *scene) { s.subscriber.outages = nil }},
 	} {
 		s, h := newScene(), history.New()
 		c.plant(s)

@@ -31,7 +31,7 @@ func (w *Workload) connect(ctx context.Context, name, host, queue string) *conn 
 	c := &conn{w: w, session: w.ledger.open(name, host, queue), broke: make(chan struct{}, 1)}
 	options := append(slices.Clone(w.config.Options), client.WithName(name), client.WithLogger(slog.New(c)),
 		client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			return w.config.Dial(ctx, host, address)
+			return w.dial(ctx, host, address)
 		}),
 		client.WithLossHandler(func(l client.Loss) {
 			w.config.History.Note("%s reports a loss: %+v", name, l)

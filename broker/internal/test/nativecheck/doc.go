@@ -6,15 +6,19 @@
 //   - A message that a subscriber or a worker holds or has acknowledged is not delivered to an
 //     application again, unless the holder requeues it or a Loss counts it.
 //   - The workers of a shared queue acknowledge every confirmed message.
-//   - A message uses an attempt only if an application has received it, or a fault has ended a
-//     worker's session.
+//   - A message uses an attempt only if an application requeues it, or if a worker seems to crash to
+//     a leader that stays. A node's stop, a leader change and a stop of Handle with busy handlers use none.
+//   - A consumer or a call of Handle ends only when the workload stops it.
 //
 // Each Loss and each failed settlement needs a [Cause] in the run's [Timeline]. A transfer, a stop
 // or a kill of the leader is not a cause. A run in which the leader changed fails if no subscriber
 // resumed its session, unless each attempt has a cause.
 //
+// [Workload.Freeze] silences clients without closing their sockets. A freeze is a cause only if it
+// makes a client late for a new leader.
+//
 // The simulation and the chaos runs both use the package, which is therefore outside broker and
-// cmd. The cluster must have reached fsm.LevelClients.
+// cmd. The cluster must have reached its highest feature level.
 //
 // The clients' goroutines block only on channels, timers and sockets, so they also run in virtual
 // time. The ledger has the only lock, which is taken before that of the history.

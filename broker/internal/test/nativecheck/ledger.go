@@ -17,6 +17,7 @@ type ledger struct {
 	sessions  []*session
 	receipts  []*receipt   // in the order of arrival
 	done      map[int]bool // messages of the shared queue that an acknowledgement may have removed
+	freezes   []Trouble
 }
 
 // session is the record of one client.Connection.
@@ -44,6 +45,7 @@ type receipt struct {
 	settling         time.Time // when the application asked to settle it
 	settled          time.Time // when it got the result
 	requeued         bool      // otherwise acknowledged
+	interrupted      bool      // its handler returned the error of its context, and left the requeue to Handle
 	err              error
 	loss             *loss // that accounts for it; set by the checker
 }
@@ -128,11 +130,37 @@ func (l *ledger) settle(r *receipt, requeue bool, do func() error) error {
 	err := do()
 	l.locked(func() {
 		r.settling, r.settled, r.requeued, r.err = began, time.Now(), requeue, err
-		if r.session.queue == jobQueue && !requeue && (err == nil || errors.Is(err, client.ErrOutcomeUnknown)) {
+		if r.message >= 0 && r.session.queue == jobQueue && !requeue && (err == nil || errors.Is(err, client.ErrOutcomeUnknown)) {
 			l.done[r.message] = true
 		}
 	})
 	return err
+}
+
+// interrupted records that a handler's context has ended. err is nil if Handle is stopping.
+func (l *ledger) interrupted(r *receipt, err error) {
+	l.locked(func() {
+		r.settling, r.settled, r.requeued, r.interrupted, r.err = time.Now(), time.Now(), true, true, err
+	})
+}
+
+// froze records a freeze that has ended.
+func (l *ledger) froze(hosts []string, p Period) {
+	l.locked(func() {
+		for _, host := range hosts {
+			l.freezes = append(l.freezes, Trouble{Period: p, Kind: frozen, Node: -1, Host: host})
+		}
+	})
+}
+
+// connected reports whether no client on the given hosts is in an outage.
+func (l *ledger) connected(hosts []string) (ok bool) {
+	l.locked(func() {
+		ok = !slices.ContainsFunc(l.sessions, func(s *session) bool {
+			return s.current() != nil && slices.Contains(hosts, s.host)
+		})
+	})
+	return ok
 }
 
 // drained reports whether the workers have finished all messages, which are confirmed.

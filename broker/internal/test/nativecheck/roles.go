@@ -27,11 +27,11 @@ type worker struct {
 	handle bool // it uses Channel.Handle instead of Channel.Consume
 }
 
-var workers = []worker{{ExposedWorker, 400, false}, {"nc-work2", 100, true}, {"nc-work3", 20, false}}
+var workers = []worker{{ExposedWorker, 400, false}, {"nc-work2", 40, true}, {"nc-work3", 20, false}}
 
 // publish declares the topology, starts the consumers, and then publishes numbered messages.
 func (w *Workload) publish() {
-	c := w.connect(w.producing, "nc-pub", "nc-pub", "")
+	c := w.connect(w.producing, publisherHost, publisherHost, "")
 	if c == nil {
 		return
 	}
@@ -42,7 +42,7 @@ func (w *Workload) publish() {
 		return
 	}
 	var subscribed sync.WaitGroup
-	for i, host := range []string{ExposedSubscriber, "nc-sub2"} {
+	for i, host := range []string{ExposedSubscriber, otherSubscriber} {
 		subscribed.Add(1)
 		w.consumers.Go(func() { w.subscribe(host, w.random(uint64(10+i)), subscribed.Done) })
 	}
@@ -141,16 +141,44 @@ func (c *consumer) run(ctx context.Context, handle bool) {
 	err := c.Qos(ctx, prefetch, false)
 	if err == nil && handle {
 		err = c.Channel.Handle(ctx, c.session.queue, client.HandleOptions{Concurrency: concurrency},
-			func(_ context.Context, d *client.Delivery) error { c.receive(d)(); return nil })
+			func(handling context.Context, d *client.Delivery) error { return c.handle(ctx, handling, d) })
 	} else if err == nil {
 		err = c.consume(ctx)
 	}
-	if ctx.Err() == nil || !errors.Is(err, ctx.Err()) {
-		c.w.report(c.session.name+" stopped consuming", err)
-	}
+	c.ended(ctx, err)
 	if c.failed.Load() { // the Loss is reported only when the connection is ready again
 		c.w.await(c.session.name+" to reconnect", func() int { return 0 }, c.isReady)
 	}
+}
+
+// ended judges the result of a consumer or of Handle. The end of ctx is the only cause that the
+// workload gives: it deletes no queue that is in use, and holds no message for long.
+func (c *consumer) ended(ctx context.Context, err error) {
+	if err == nil && ctx.Err() == nil {
+		err = errors.New("no error")
+	}
+	if !errors.Is(err, ctx.Err()) {
+		c.w.report("ENDED: "+c.session.name+" stopped consuming without a cause", err)
+	}
+}
+
+// handle is a handler that is busy for a while, unless its context ends. life is the context of Handle.
+func (c *consumer) handle(life, ctx context.Context, d *client.Delivery) error {
+	r, hold, requeue := c.receive(d, true)
+	select {
+	case <-time.After(hold):
+	case <-c.w.producing.Done():
+	case <-ctx.Done():
+		var err error
+		if life.Err() == nil { // only the loss of the delivery explains it
+			err = fmt.Errorf("its handler's context ended (%v), which implies: %w", context.Cause(ctx), client.ErrStaleDelivery)
+		}
+		c.w.config.History.Note("%s gives up message %s: %v", c.session.name, d.Body, context.Cause(ctx))
+		c.w.ledger.interrupted(r, err)
+		return ctx.Err()
+	}
+	c.settle(d, r, requeue)
+	return nil
 }
 
 func (c *consumer) consume(ctx context.Context) error {
@@ -165,9 +193,13 @@ func (c *consumer) consume(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		job := c.receive(d)
+		r, hold, requeue := c.receive(d, false)
 		running <- struct{}{}
-		jobs.Go(func() { job(); <-running })
+		jobs.Go(func() {
+			sleep(c.w.producing, hold)
+			c.settle(d, r, requeue)
+			<-running
+		})
 		if ctx.Err() != nil {
 			break
 		}
@@ -175,36 +207,37 @@ func (c *consumer) consume(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// receive records a delivery. The returned job holds it for a random time, and then settles it.
-func (c *consumer) receive(d *client.Delivery) (job func()) {
+// receive records a delivery, and chooses how long to hold it and how to settle it. Unless busy is
+// set, most are settled at once. The receipt of an unknown message is not in the ledger.
+func (c *consumer) receive(d *client.Delivery, busy bool) (r *receipt, hold time.Duration, requeue bool) {
 	w, name := c.w, c.session.name
 	number, err := strconv.Atoi(string(d.Body))
 	if err != nil || !w.ledger.isPublished(number) {
 		w.config.History.Violation("%s received %q, which was never published", name, d.Body)
-		return func() { _ = d.Ack(w.running) }
+		return &receipt{session: c.session, message: -1}, 0, false
 	}
-	r := w.ledger.received(c.session, number, d.Attempt)
+	r = w.ledger.received(c.session, number, d.Attempt)
 	w.config.History.Note("%s receives message %d as attempt %d", name, number, d.Attempt)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var hold time.Duration
-	if c.rand.IntN(3) == 0 {
+	if busy || c.rand.IntN(3) == 0 {
 		hold = w.paces(c.rand, 6)
 	}
-	requeue := c.session.queue == jobQueue && c.rand.IntN(10) == 0
-	return func() {
-		sleep(w.producing, hold)
-		ctx, cancel := context.WithTimeout(w.running, w.config.Patience)
-		defer cancel()
-		err := w.ledger.settle(r, requeue, func() error {
-			if requeue {
-				return d.Nack(ctx, true)
-			}
-			return d.Ack(ctx)
-		})
-		w.config.History.Note("%s has settled message %d; requeue: %t, error: %v", name, number, requeue, err)
-		if err != nil {
-			c.failed.Store(true)
+	return r, hold, c.session.queue == jobQueue && c.rand.IntN(10) == 0
+}
+
+func (c *consumer) settle(d *client.Delivery, r *receipt, requeue bool) {
+	w := c.w
+	ctx, cancel := context.WithTimeout(w.running, w.config.Patience)
+	defer cancel()
+	err := w.ledger.settle(r, requeue, func() error {
+		if requeue {
+			return d.Nack(ctx, true)
 		}
+		return d.Ack(ctx)
+	})
+	w.config.History.Note("%s has settled message %d; requeue: %t, error: %v", c.session.name, r.message, requeue, err)
+	if err != nil {
+		c.failed.Store(true)
 	}
 }

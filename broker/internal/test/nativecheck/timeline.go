@@ -51,6 +51,8 @@ const (
 	Impaired  TroubleKind = "impaired"             // the network, disk or process of Node is slow or stuck
 	PeerCut   TroubleKind = "cut off from a node"  // traffic between Node and Peer is lost
 	ClientCut TroubleKind = "cut off from clients" // traffic between Node and the client on Host is lost
+
+	frozen TroubleKind = "frozen" // the client on Host is silent; Node is -1
 )
 
 // Trouble is a fault's effect on a node. Its period includes the time that recovery may take.
@@ -59,7 +61,7 @@ type Trouble struct {
 	Kind TroubleKind
 	Node int
 	Peer int    // only for PeerCut
-	Host string // only for ClientCut
+	Host string // only for ClientCut and frozen
 }
 
 // Cause is a reason for which a session may fail to resume.
@@ -104,7 +106,7 @@ func (t *Timeline) cause(o *outage, wait time.Duration) Cause {
 		deadline := term.Start.Add(wait)
 		if term.Start.After(o.since) && term.overlaps(deadline, deadline) && !o.End.Before(deadline) &&
 			sometime(term.Start, deadline, func(at time.Time) bool {
-				return t.troubled(term.Node, o.host, at) ||
+				return t.isFrozen(o.host, at) || t.troubled(term.Node, o.host, at) ||
 					slices.ContainsFunc(o.breaks, func(b linkBreak) bool { return t.troubled(b.node, o.host, at) })
 			}) {
 			return Late
@@ -113,11 +115,22 @@ func (t *Timeline) cause(o *outage, wait time.Duration) Cause {
 	return noCause
 }
 
+// mayUseAttempts reports whether an outage may look like a worker's crash to a leader that stays.
+// That includes a worker that closes its connection while it is frozen, and cannot say why.
+func (t *Timeline) mayUseAttempts(o *outage) bool {
+	return t.cause(o, deliveryWait) == SameLeader ||
+		o.closing && sometime(o.Start, o.End, func(at time.Time) bool { return t.isFrozen(o.host, at) })
+}
+
+func (t *Timeline) isFrozen(host string, at time.Time) bool {
+	return t.has(at, func(tr Trouble) bool { return tr.Kind == frozen && tr.Host == host })
+}
+
 // leaderless reports whether an outage may have made a settlement time out.
 func (t *Timeline) leaderless(o *outage) bool {
 	var total time.Duration
 	return o.End.Sub(o.Start) >= settleWait && sometime(o.Start, o.End, func(at time.Time) bool {
-		if leader, ok := t.leader(at); !ok || t.troubled(leader, o.host, at) {
+		if leader, ok := t.leader(at); !ok || t.troubled(leader, o.host, at) || t.isFrozen(o.host, at) {
 			total += timelineStep
 		}
 		return total >= minLeaderless
@@ -228,7 +241,9 @@ func (t *Timeline) describe(outages []*outage) string {
 		}
 		for _, tr := range t.Troubles {
 			switch {
-			case !tr.overlaps(o.Start, o.End) || tr.Kind == ClientCut && tr.Host != o.host:
+			case !tr.overlaps(o.Start, o.End) || tr.Host != "" && tr.Host != o.host:
+			case tr.Kind == frozen:
+				add(tr.Period, "it was frozen")
 			case tr.Kind == PeerCut:
 				add(tr.Period, "n%d was cut off from n%d", tr.Node+1, tr.Peer+1)
 			default:

@@ -25,6 +25,12 @@ const (
 	ExposedWorker     = "nc-work1"
 )
 
+// The hosts of two other clients.
+const (
+	publisherHost   = "nc-pub"
+	otherSubscriber = "nc-sub2"
+)
+
 // Config configures a Workload.
 type Config struct {
 	Servers []string        // the nodes' native addresses, as the nodes advertise them
@@ -44,10 +50,13 @@ type Workload struct {
 
 	running, producing, consuming      context.Context // the end of running ends all waits
 	stop, stopProducing, stopConsuming context.CancelFunc
-	publisher, consumers               sync.WaitGroup
+	publisher, consumers, relays       sync.WaitGroup
 
 	burstEnds  atomic.Pointer[time.Time]
 	burstBegan chan struct{} // capacity 1; wakes the publisher
+
+	freeze     atomic.Pointer[freeze] // the latest one; may be nil
+	freezeRand *rand.Rand             // used only by Freeze
 }
 
 // Start starts the clients without waiting for the cluster. The caller must call Finish or Stop. The
@@ -58,6 +67,7 @@ func Start(c Config) *Workload {
 	w.producing, w.stopProducing = context.WithCancel(w.running)
 	w.consuming, w.stopConsuming = context.WithCancel(w.running)
 	w.burstEnds.Store(new(time.Time))
+	w.freezeRand = w.random(1)
 	w.publisher.Go(w.publish)
 	return w
 }
@@ -146,6 +156,7 @@ func (w *Workload) Stop() {
 	w.stop()
 	w.publisher.Wait()
 	w.consumers.Wait()
+	w.relays.Wait()
 }
 
 // Check records the violations of a finished workload in the history. Call it once.

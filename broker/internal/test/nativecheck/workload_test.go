@@ -1,11 +1,13 @@
 package nativecheck
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
+	"github.com/warrenmq/warren/client"
 )
 
 func TestWaitLastsWhileSubscribersMakeProgress(t *testing.T) {
@@ -40,5 +42,28 @@ func TestWaitLastsWhileSubscribersMakeProgress(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestConsumerEndsOnlyWhenStopped(t *testing.T) {
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	for name, c := range map[string]struct {
+		ctx      context.Context
+		err      error
+		violated bool
+	}{
+		"stop of Handle":           {stopped, nil, false},
+		"stop of a consumer":       {stopped, context.Canceled, false},
+		"cancelled":                {t.Context(), client.ErrCancelled, true},
+		"cancelled while stopping": {stopped, client.ErrCancelled, true},
+		"no error":                 {t.Context(), nil, true},
+	} {
+		h := history.New()
+		w := &Workload{config: Config{History: h}, running: t.Context()}
+		(&consumer{conn: &conn{w: w, session: &session{}}}).ended(c.ctx, c.err)
+		if h.Violated() != c.violated {
+			t.Errorf("%s: a violation was reported: %t, want %t", name, h.Violated(), c.violated)
+		}
 	}
 }

@@ -69,6 +69,8 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 		defer context.AfterFunc(ctx, r.resuming.Stop)()
 		others := r.injector.burst
 		r.injector.burst = func(d time.Duration) { others(d); r.resuming.Burst(d) }
+		r.injector.freeze = r.resuming.Freeze
+		r.resumable.StartWorkers() // they need the same feature level
 	}
 	if err := r.runWorkload(ctx, r.injector.nemesis, func(ctx context.Context) error { _, err := r.cluster.awaitHealthy(ctx, drainTimeout); return err }); err != nil {
 		return report, err

@@ -7,6 +7,9 @@
 // and checks that healthy clients are unaffected. Packages history, amqpcheck and closes decide what
 // is a violation, and for streams a streamLedger does.
 //
+// Two faults of Run aim at workers: "client freeze" silences native clients for up to 10 s, and
+// "repeated transfer" changes the leader up to eight times, with pauses below 0.4 s.
+//
 // The calling goroutine controls the cluster and injects one fault at a time. Each client runs in
 // its own goroutine, and all of them have returned when a run ends. Each mutex in this package
 // guards one small structure, and only the history's is acquired while another is held.

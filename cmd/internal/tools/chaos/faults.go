@@ -24,7 +24,8 @@ type injector struct {
 	cluster  *cluster
 	history  *history.History
 	workload *workload
-	burst    func(time.Duration) // makes clients work at full speed; may be nil
+	burst    func(time.Duration)  // makes clients work at full speed; may be nil
+	freeze   func() (thaw func()) // silences some native clients; may be nil
 
 	stalls durations // the longest gap between confirms in each fault that left a majority connected
 
@@ -53,6 +54,8 @@ func (inj *injector) faults() []fault {
 		{"failing disk", 3, inj.failDisk, 0},
 		{"clock jump", 4, inj.jumpClock, 0},
 		{"transfer", 3, inj.transfer, 0},
+		{"repeated transfer", 3, inj.repeatTransfer, 0},
+		{"client freeze", 3, inj.freezeClients, 0},
 		{"rolling restart", 1, inj.rollingRestart, 0},
 		{snapshotFault, 2, inj.interruptSnapshot, 0},
 		{"wipe", 1, inj.wipe, victim},

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/conditions"
 	"github.com/warrenmq/warren/protocol/native"
 )
@@ -69,5 +70,26 @@ func (inj *injector) transfer(ctx context.Context, _ int) error {
 		return err
 	}
 	inj.hold(ctx, time.Second)
+	return nil
+}
+
+// repeatTransfer transfers the leadership several times, each as soon as a leader is known and a pause
+// below 0.4 s has passed.
+func (inj *injector) repeatTransfer(ctx context.Context, _ int) error {
+	for range 4 + inj.rand.IntN(5) {
+		leader := -1
+		if await(ctx, rejoinTimeout, "a leader", func(ctx context.Context) error {
+			if leader = inj.cluster.leader(ctx); leader < 0 {
+				return errors.New("no leader")
+			}
+			return nil
+		}) != nil {
+			break // the final checks report a cluster that stays without a leader
+		}
+		if err := inj.cluster.nodes[leader].Signal(conditions.TransferSignal); err != nil {
+			return err
+		}
+		poll.Sleep(ctx, inj.randomDuration(0, 400*time.Millisecond>>inj.rand.IntN(4)))
+	}
 	return nil
 }
