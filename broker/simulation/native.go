@@ -98,7 +98,7 @@ func (t *timeline) forNative(nodes []string, origin time.Time) nativecheck.Timel
 			add(catchUpTime, nativecheck.Trouble{Kind: nativecheck.ClientCut, Node: node, Host: tr.peer})
 		case tr.kind == wasReset:
 			for i := range nodes {
-				add(resetDelay, nativecheck.Trouble{Kind: nativecheck.ClientCut, Node: i, Host: tr.node})
+				add(resetDelay, nativecheck.Trouble{Kind: nativecheck.Reset, Node: i, Host: tr.node})
 			}
 		}
 	}

@@ -30,7 +30,11 @@ func freezeOf(host string, start, end float64) Trouble {
 
 func TestCause(t *testing.T) {
 	on := func(kind TroubleKind, node int, start, end float64) Trouble {
-		return Trouble{Period: period(start, end), Kind: kind, Node: node, Host: "a"}
+		tr := Trouble{Period: period(start, end), Kind: kind, Node: node}
+		if kind == ClientCut || kind == Reset {
+			tr.Host = "a"
+		}
+		return tr
 	}
 	cut := func(node, peer int) Trouble {
 		return Trouble{Period: period(4, 6), Kind: PeerCut, Node: node, Peer: peer}
@@ -48,11 +52,13 @@ func TestCause(t *testing.T) {
 		"silent old leader":        {failover(on(ClientCut, 0, 9, 14)), newOutage("a", 12, 12.2), deliveryWait, Late},
 		"the same for a queue":     {failover(on(ClientCut, 0, 9, 14)), newOutage("a", 12, 12.2), queueWait, noCause},
 		"cut off for 16 s":         {failover(on(ClientCut, 1, 9, 26)), newOutage("a", 10, 26), queueWait, Late},
-		"reset":                    {failover(on(ClientCut, 0, 5, 5)), newOutage("a", 5, 5.1), queueWait, SameLeader},
-		"reset of another client":  {failover(on(ClientCut, 0, 5, 5)), newOutage("b", 5, 5.1), deliveryWait, noCause},
+		"reset":                    {failover(on(Reset, 0, 5, 5)), newOutage("a", 5, 5.1), queueWait, SameLeader},
+		"reset of another client":  {failover(on(Reset, 0, 5, 5)), newOutage("b", 5, 5.1), deliveryWait, noCause},
 		"earlier fault":            {failover(on(Impaired, 0, 2, 4)), newOutage("a", 5, 5.1), deliveryWait, noCause},
 		"follower cut off":         {failover(cut(2, 0), cut(2, 1)), newOutage("a", 5, 5.1), deliveryWait, noCause},
-		"leader without a quorum":  {failover(cut(2, 0), on(Down, 1, 4, 6)), newOutage("a", 5, 5.1), deliveryWait, SameLeader},
+		"leader without a quorum":  {failover(cut(2, 0), on(Down, 1, 4, 6)), newOutage("a", 5, 5.1), deliveryWait, noCause},
+		"cut off for 5 s":          {failover(on(ClientCut, 0, 3, 8)), newOutage("a", 5, 8), deliveryWait, noCause},
+		"silent for 16 s":          {failover(on(ClientCut, 0, 3, 19)), newOutage("a", 5, 19), queueWait, SameLeader},
 		"freeze":                   {failover(freezeOf("a", 1, 9)), newOutage("a", 3, 9), deliveryWait, noCause},
 		"frozen for a new leader":  {failover(freezeOf("a", 9, 14)), newOutage("a", 11, 14), deliveryWait, Late},
 		"frozen with a queue":      {failover(freezeOf("a", 9, 19)), newOutage("a", 11, 19), queueWait, noCause},
@@ -107,7 +113,7 @@ func (s *scene) drop(of *session, message int) {
 // reset breaks a session's connection at second 5, with a cause, and reports a loss if any.
 func (s *scene) reset(of *session, reported client.Loss) {
 	o := newOutage(of.host, 5, 5.1)
-	s.timeline.Troubles = append(s.timeline.Troubles, Trouble{Period: period(5, 5), Kind: ClientCut, Host: of.host})
+	s.timeline.Troubles = append(s.timeline.Troubles, Trouble{Period: period(5, 5), Kind: Reset, Host: of.host})
 	if of.outages = append(of.outages, o); reported.Deliveries+len(reported.Queues) > 0 {
 		of.losses = append(of.losses, &loss{reported, o.End, o})
 	}

@@ -14,6 +14,10 @@ const (
 	queueWait    = 14900 * time.Millisecond
 	settleWait   = 9900 * time.Millisecond
 
+	// minSilentOutage is the shortest outage in which a leader can have heard nothing for 15 s. The
+	// client notices the silence up to heartbeatTimeout later.
+	minSilentOutage = 15*time.Second - heartbeatTimeout
+
 	// minLeaderless is the part of settleWait in which the timeline must show no reachable leader.
 	minLeaderless = 8 * time.Second
 
@@ -51,6 +55,7 @@ const (
 	Impaired  TroubleKind = "impaired"             // the network, disk or process of Node is slow or stuck
 	PeerCut   TroubleKind = "cut off from a node"  // traffic between Node and Peer is lost
 	ClientCut TroubleKind = "cut off from clients" // traffic between Node and the client on Host is lost
+	Reset     TroubleKind = "reset by its client"  // the sockets of the client on Host were closed
 
 	frozen TroubleKind = "frozen" // the client on Host is silent; Node is -1
 )
@@ -61,7 +66,7 @@ type Trouble struct {
 	Kind TroubleKind
 	Node int
 	Peer int    // only for PeerCut
-	Host string // only for ClientCut and frozen
+	Host string // only for ClientCut, Reset and frozen
 }
 
 // Cause is a reason for which a session may fail to resume.
@@ -69,7 +74,7 @@ type Cause string
 
 // The causes. NoLeader justifies only a settlement's timeout.
 const (
-	SameLeader     Cause = "its connection broke while the leader stayed"
+	SameLeader     Cause = "its socket closed, or was silent for 15 s, while the leader stayed"
 	Late           Cause = "it was late for a new leader"
 	ClusterRestart Cause = "all nodes restarted"
 	NoLeader       Cause = "it had no leader for 10 s"
@@ -97,8 +102,11 @@ func (t *Timeline) cause(o *outage, wait time.Duration) Cause {
 	if t.restarted(o) {
 		return ClusterRestart
 	}
+	ended := o.End.Sub(o.Start) >= minSilentOutage || slices.ContainsFunc(t.Troubles, func(tr Trouble) bool {
+		return tr.Kind == Reset && tr.Host == o.host && tr.overlaps(o.Start, o.End)
+	})
 	for _, b := range o.breaks {
-		if leader, ok := t.leader(b.at); ok && leader == b.node && t.troubled(b.node, o.host, b.at) {
+		if leader, ok := t.leader(b.at); ok && ended && leader == b.node && t.troubled(b.node, o.host, b.at) {
 			return SameLeader
 		}
 	}
@@ -116,10 +124,12 @@ func (t *Timeline) cause(o *outage, wait time.Duration) Cause {
 }
 
 // mayUseAttempts reports whether an outage may look like a worker's crash to a leader that stays.
-// That includes a worker that closes its connection while it is frozen, and cannot say why.
+// That includes a worker that closes its connection while a fault keeps it from saying why.
 func (t *Timeline) mayUseAttempts(o *outage) bool {
-	return t.cause(o, deliveryWait) == SameLeader ||
-		o.closing && sometime(o.Start, o.End, func(at time.Time) bool { return t.isFrozen(o.host, at) })
+	return t.cause(o, deliveryWait) == SameLeader || o.closing && sometime(o.Start, o.End, func(at time.Time) bool {
+		leader, ok := t.leader(at)
+		return t.isFrozen(o.host, at) || ok && t.troubled(leader, o.host, at)
+	})
 }
 
 func (t *Timeline) isFrozen(host string, at time.Time) bool {
@@ -195,7 +205,7 @@ func (t *Timeline) restarted(o *outage) bool {
 // That the node itself was down does not count, because its clients notice that at once.
 func (t *Timeline) troubled(node int, host string, at time.Time) bool {
 	if t.has(at, func(tr Trouble) bool {
-		return tr.Node == node && (tr.Kind == Impaired || tr.Kind == ClientCut && tr.Host == host)
+		return tr.Node == node && (tr.Kind == Impaired || tr.Host == host)
 	}) {
 		return true
 	}
@@ -205,7 +215,7 @@ func (t *Timeline) troubled(node int, host string, at time.Time) bool {
 			if tr.Kind == PeerCut {
 				return tr.Node == node && tr.Peer == peer || tr.Node == peer && tr.Peer == node
 			}
-			return tr.Node == peer && tr.Kind != ClientCut
+			return tr.Node == peer && tr.Host == ""
 		}) {
 			reachable++
 		}
