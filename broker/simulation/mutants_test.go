@@ -107,7 +107,7 @@ var mutants = []mutant{
 	{"emptied queue reuses a sequence", "fsm/internal/msgstore/queue.go",
 		"	q.last++\n", "	if q.count > 0 || q.last == 0 {\n		q.last++\n	}\n"},
 	{"second requeue drops the message", "fsm/settle.go",
-		"q.rules.DeliveryLimit >= 0 && ", "(q.rules.DeliveryLimit >= 0 || failures > 1) && "},
+		"limit >= 0 && ", "(limit >= 0 || counts.Failures > 1) && "},
 	{"snapshot directory is not fsynced", "cluster/snapshotstore/sink.go",
 		"if err := files.SyncDir(s.dir); err != nil {", "if err := error(nil); err != nil {"},
 	{"linked segment is recycled", "fsm/store/segment/segment.go",
