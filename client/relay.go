@@ -49,6 +49,13 @@ func (r *relays) watchDials(dial dialFunc) dialFunc {
 	}
 }
 
+// isDialed reports whether the latest dial of an address has succeeded.
+func (r *relays) isDialed(addr string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.dialed[addr]
+}
+
 // noteRedirect records the answer of a probe. It ignores those of relays.
 func (r *relays) noteRedirect(follower, leader string) {
 	r.mu.Lock()

@@ -125,7 +125,8 @@ func (s *search) round() (*link, failedProbes) {
 				ask(f.leader)
 				askRelays()
 				// While another leader is probably answering, the followers need not be asked again soon.
-				if !redirected && (s.last == "" || f.leader == s.last || !s.running[f.leader]) {
+				answering := s.last != "" && f.leader != s.last && s.running[f.leader] && s.relays.isDialed(f.leader)
+				if !redirected && !answering {
 					redirected, timeout = true, time.After(minProbeWait)
 				}
 			}
