@@ -122,23 +122,42 @@ func (ch *Channel) contents() clientsession.Contents {
 
 // removeUnknown cancels consumers and releases deliveries that the client does not know of.
 func (ch *Channel) removeUnknown(unknown clientsession.Contents) {
-	l := ch.session.leadership
 	var consumers []*consumer
 	for _, c := range unknown.Consumers {
 		consumers = append(consumers, consumerOf(c))
 		if c.Dispatcher.Queue().AutoDelete {
-			release := c.Dispatcher.Retain()
-			l.start(func() {
-				select {
-				case <-time.After(repeatTimeout):
-					release()
-				case <-l.context.Done():
-				}
-			})
+			ch.session.leadership.afterRepeatTimeout(c.Dispatcher.Retain())
 		}
 	}
 	ch.release(consumers, func(e unacked.Delivery) bool {
 		_, found := unknown.Deliveries[e.Tag]
 		return found
 	}, "the delivery did not reach the client")
+}
+
+// join is Dispatcher.Join. If the client's move to a new connection ends ctx, an auto-delete queue
+// waits for the repeated request.
+func (s *Session) join(ctx context.Context, c *consumer, started func()) error {
+	d := c.Dispatcher
+	if s.record.Load() == nil || !d.Queue().AutoDelete {
+		return d.Join(ctx, &c.Consumer, started)
+	}
+	release := d.Retain()
+	err := d.Join(ctx, &c.Consumer, started)
+	if err != nil && ctx.Err() != nil {
+		s.leadership.afterRepeatTimeout(release)
+	} else {
+		release()
+	}
+	return err
+}
+
+func (l *leadership) afterRepeatTimeout(f func()) {
+	l.start(func() {
+		select {
+		case <-time.After(repeatTimeout):
+			f()
+		case <-l.context.Done():
+		}
+	})
 }

@@ -207,7 +207,7 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 	if d.IsStream() {
 		err = d.JoinStream(ctx, &c.Consumer, options, ch.session.submissions, func() { started(c) })
 	} else {
-		err = d.Join(ctx, &c.Consumer, func() { started(c) })
+		err = ch.session.join(ctx, c, func() { started(c) })
 	}
 	if err != nil {
 		ch.mu.Lock()

@@ -197,7 +197,7 @@ func TestIsolatedLeaderCannotEndASession(t *testing.T) {
 		g.fill(client.Queue{Name: "q", Exclusive: true}, 1)
 		d := c.next(g.consume("q", client.ConsumeOptions{}), "0")
 		c.isolate(oldLeader)
-		g.reset()
+		g.reconnect()
 		c.pass(5 * time.Second)
 		c.check(d.Ack(g.ctx))
 	})

@@ -225,7 +225,7 @@ func TestHandlerEndsWithItsDelivery(t *testing.T) {
 		if len(causes) > 0 {
 			t.Fatalf("the handler ended with %v, although its delivery was kept", <-causes)
 		}
-		g.reset()
+		g.reconnect()
 		c.pass(time.Second)
 		if len(causes) != 1 || !errors.Is(<-causes, client.ErrStaleDelivery) {
 			t.Error("the handler of a lost delivery did not end with ErrStaleDelivery")

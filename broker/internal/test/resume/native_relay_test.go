@@ -99,7 +99,7 @@ func TestOnlyACrashOfARelayedWorkerUsesAnAttempt(t *testing.T) {
 		c.check(c.Server(c.nodes[third]).Revive())
 		c.next(consumer, "0")
 		g.absent.Store(true)
-		g.reset()
+		g.reconnect()
 		c.pass(100 * time.Millisecond)
 		if n := c.messages("jobs"); n != 0 {
 			t.Error("the job did not fail within 100 ms of its worker's crash")

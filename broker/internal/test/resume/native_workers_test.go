@@ -77,6 +77,9 @@ func (g *goClient) reset() {
 	}
 }
 
+// reconnect closes the client's sockets, and lets it reconnect once the leader has noticed.
+func (g *goClient) reconnect() { g.disappear(g.reset, 50*time.Millisecond, func() {}) }
+
 // disappear breaks the client's connection with change, and then keeps it from reconnecting for the
 // given time. It calls meanwhile at the start of that time.
 func (g *goClient) disappear(change func(), absence time.Duration, meanwhile func()) {

@@ -98,8 +98,8 @@ func TestMessageOverTheDefaultLimitReturnsFromARetryQueue(t *testing.T) {
 	onCluster(t, func(t *testing.T, c *testCluster) {
 		g := c.dial("worker")
 		defer g.close()
-		g.fill(client.Queue{Name: "wait", Durable: true, DeadLetter: client.DeadLetter{Queue: "jobs"},
-			Arguments: map[string]any{"x-message-ttl": time.Second}}, 0)
+		g.fill(client.Queue{Name: "wait", Durable: true,
+			Arguments: map[string]any{"x-message-ttl": time.Second, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "jobs"}}, 0)
 		c.poisonedQueue(g, map[string]any{"x-queue-type": "quorum", "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "wait"})
 		for round := range 3 {
 			if got := g.failFirstJob(); got != 3 {
