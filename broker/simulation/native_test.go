@@ -30,9 +30,9 @@ func TestPlantedNativeFaults(t *testing.T) {
 				pause(ctx, 3*time.Second)
 			}
 		}},
-		"gap":      {"LOST: nc-sub2", dropDuringBurst("nc-sub2")},
-		"lost job": {"LOST: no native worker", dropDuringBurst("nc-jobs")},
-		"repeat":   {"DUPLICATE: nc-", repeatFirstMessage},
+		"gap":                {"LOST: nc-sub2", dropDuringBurst("nc-sub2")},
+		"lost job":           {"LOST: no native worker", dropDuringBurst("nc-jobs")},
+		"repeat":             {"DUPLICATE: nc-", repeatFirstMessage},
 		"cancelled consumer": {"ENDED: nc-work", replaceJobQueue},
 		"Loss without a recorded fault": {"UNJUSTIFIED LOSS: nc-sub2", func(_ context.Context, n *Nemesis) {
 			n.cluster.Net.Reset("nc-sub2")

@@ -98,7 +98,7 @@ func TestClientsCannotSendBrokerFrames(t *testing.T) {
 	onCluster(t, func(t *testing.T, c *testCluster) {
 		frames := map[native.Type]native.Frame{native.TypeDeliver: &native.Deliver{},
 			native.TypeRedirect: &native.Redirect{},
-			native.TypeReturn:   &native.Return{}, native.TypeFlow: &native.Flow{}}
+			native.TypeReturn:   &native.Return{}, native.TypeFlow: &native.Flow{}, native.TypeExpired: &native.Expired{}}
 		for _, kind := range brokerFrames {
 			conn := c.openNative(bystander, home)
 			conn.expect(native.CommandInvalid, frames[kind])
