@@ -104,7 +104,9 @@ func (c *Connection) recordRedirect(f *notLeaderError) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.leaderHint = f.leader
-	c.noteAnswer()
+	if f.leader == "" {
+		c.noteLeaderless()
+	}
 	c.rememberServers(f.members)
 }
 

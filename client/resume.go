@@ -34,8 +34,8 @@ type session struct {
 
 	outage  *time.Timer // runs while the session is suspended
 	overdue bool        // outage has expired
-	// isolation runs with outage. It expires once no node has answered for so long that a leader
-	// would have ended the session.
+	// isolation runs with outage. It expires once a leader would have ended the session, and starts
+	// again whenever a node says that there is none.
 	isolation *time.Timer
 
 	// sockets holds those of the links that have failed since a leader last answered a report. The
@@ -136,10 +136,10 @@ func (c *Connection) suspend(l *link) {
 	})
 }
 
-var errIsolated = fmt.Errorf("%w: no node has answered for %v", ErrStaleDelivery, native.SessionSilence)
+var errIsolated = fmt.Errorf("%w: the leader was not reached for %v", ErrStaleDelivery, native.SessionSilence)
 
-// noteAnswer records that a node has answered a probe. The caller holds mu.
-func (c *Connection) noteAnswer() {
+// noteLeaderless records that a node knows no leader. The caller holds mu.
+func (c *Connection) noteLeaderless() {
 	if c.session.outage != nil {
 		c.session.isolation.Reset(native.SessionSilence)
 	}

@@ -122,3 +122,21 @@ func TestDrainedNodeDoesNotKeepGoClients(t *testing.T) {
 		c.check(d.Ack(g.ctx))
 	})
 }
+
+// The drained node answers, but the leader has ended the session by then.
+func TestHandlerEndsIfNoNodeRelaysIt(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		g := c.dialPort(c.portOf(third), refused, client.WithLossHandler(func(client.Loss) {}))
+		defer g.close()
+		g.fill(client.Queue{Name: "q", Durable: true}, 1)
+		causes, stop := g.watchHandler("q")
+		defer stop()
+		drained := c.Server(c.nodes[third])
+		c.check(drained.Drain(t.Context()))
+		c.pass(15500 * time.Millisecond)
+		if len(causes) != 1 {
+			t.Error("the handler still runs")
+		}
+		c.check(drained.Revive())
+	})
+}
