@@ -3,9 +3,11 @@ package fsm
 import (
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/death"
+	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 )
 
 // kill takes a rejected, expired or dropped message out of delivery. If the queue has a dead-letter
@@ -63,7 +65,8 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	}
 	body := s.uploads.Body(p)
 	d := newDeath(q, Reason(reason), c, s.realNow())
-	e, queues, stays := s.routeDeadLetter(q, Reason(reason), d, uint64(len(body)))
+	retained := s.retains(q, c.Sequence, Reason(reason))
+	e, queues, stays := s.routeDeadLetter(q, retained, d, uint64(len(body)))
 	if stays.Code != OK {
 		return stays
 	}
@@ -77,13 +80,13 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	s.touch(q)
 	routed := 0
 	if e != nil {
-		routed = s.storeDeadLetter(q, e, d, queues, body, s.retains(q, Reason(reason)))
+		routed = s.storeDeadLetter(q, e, d, queues, body, retained)
 	}
 	if routed == 0 {
 		s.counters.deadUnrouted++
 	} else {
 		s.counters.deadLettered++
-		if s.retains(q, Reason(reason)) {
+		if retained {
 			s.entry.deaths.Confirmed++
 		}
 	}
@@ -139,20 +142,20 @@ func (s *state) storeDeadLetter(q *queue, e *exchange, d *death.Letter, queues [
 }
 
 // routeDeadLetter returns the destinations of a dead letter whose body has the given size in bytes,
-// or the reason why the message must stay in q.
-func (s *state) routeDeadLetter(q *queue, reason Reason, d *death.Letter, body uint64) (e *exchange, queues []*queue, stays Result) {
+// or the reason why the message must stay in q. retained is the result of retains.
+func (s *state) routeDeadLetter(q *queue, retained bool, d *death.Letter, body uint64) (e *exchange, queues []*queue, stays Result) {
 	if q.rules.DeadLetter { // the policy that set the dead-letter exchange may have been removed in the meantime
 		e = q.vhost.exchanges[q.rules.DeadExchange]
 	}
 	if e != nil {
-		byDefault := func(name string) bool { return s.takesDefaultLimit(q.vhost.queues[name]) }
+		byDefault := func(name string) bool { return s.lacksOwnLimit(q.vhost.queues[name]) }
 		queues = slices.DeleteFunc(s.route(e, d.Key, d.Properties, fromDeadLetter),
 			func(to *queue) bool { return d.WouldCycle(to.name, byDefault) })
 	}
 	if e != nil && !s.hasSpaceForDeadLetter(q.vhost, queues) {
 		return e, nil, q.vhost.refuseCopies()
 	}
-	if !s.retains(q, reason) {
+	if !retained {
 		return e, queues, stays
 	}
 	if full := findFullQueue(queues, body, q); full != nil {
@@ -173,9 +176,17 @@ func (s *state) hasSpaceForDeadLetter(v *vhost, queues []*queue) bool {
 	return len(queues) == 0 || v.mayGrowInto(queues[0])
 }
 
-// retains reports whether a dead letter stays in q until a queue accepts it.
-func (s *state) retains(q *queue, reason Reason) bool {
-	return q.rules.RetainDeadLetters || reason == DeliveryLimit && s.takesDefaultLimit(q)
+// retains reports whether a dead letter stays in q until a queue accepts it. Only a queue's own delivery
+// limit may drop a message, and that limit may have been set since the default one was exceeded.
+func (s *state) retains(q *queue, sequence uint64, reason Reason) bool {
+	if q.rules.RetainDeadLetters || reason != DeliveryLimit || s.featureLevel < feature.DefaultDeliveryLimit {
+		return q.rules.RetainDeadLetters
+	}
+	counts, separate := annotation.ParseCounts(s.failures.Get(q.annotationKey(sequence)))
+	if !separate {
+		counts.Failures = q.messages.DyingDeliveries(sequence)
+	}
+	return s.lacksOwnLimit(q) || int64(counts.Failures) <= q.rules.DeliveryLimit
 }
 
 // mayRetainDeadLetters reports whether routeDeadLetter can leave a message in q, whatever its reason.
@@ -206,7 +217,8 @@ func (m *Machine) WhyStays(number uint64, msg *Message) Result {
 		RoutingKey: msg.RoutingKey, Properties: msg.Properties}}
 	var stays Result
 	if r := s.router.withinLimit(q.vhost, func() {
-		_, _, stays = s.routeDeadLetter(q, Reason(reason), newDeath(q, Reason(reason), c, s.realNow()), uint64(len(msg.Body)))
+		d := newDeath(q, Reason(reason), c, s.realNow())
+		_, _, stays = s.routeDeadLetter(q, s.retains(q, msg.Sequence, Reason(reason)), d, uint64(len(msg.Body)))
 	}); r.Code != OK {
 		return r
 	}
@@ -222,7 +234,7 @@ func (m *Machine) mayStay(number, sequence uint64) bool {
 		return false
 	}
 	reason, ok := q.messages.DeathReason(sequence)
-	return ok && (q.mayRetainDeadLetters() || s.retains(q, Reason(reason)))
+	return ok && (q.mayRetainDeadLetters() || s.retains(q, sequence, Reason(reason)))
 }
 
 // DyingLen returns the number of a queue's messages that await dead-lettering, and whether the
@@ -316,7 +328,7 @@ func (s *state) countDeaths(q *queue, reason Reason, n uint64) {
 	handling := AtMostOnce
 	if !q.deadLetters(reason) {
 		handling = Discard
-	} else if s.retains(q, reason) {
+	} else if q.rules.RetainDeadLetters || reason == DeliveryLimit && s.lacksOwnLimit(q) {
 		handling = AtLeastOnce
 	}
 	s.entry.deaths.Messages[reason][handling] += n

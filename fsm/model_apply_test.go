@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
@@ -88,7 +89,7 @@ func (m *model) apply(c Command) Result {
 				ready++
 			}
 		}
-		if c.IfEmpty && left {
+		if c.IfEmpty && (left || len(q.dying) > 0 && m.featureLevel >= feature.DefaultDeliveryLimit) {
 			return Result{Code: PreconditionFailed}
 		}
 		m.removeQueue(q)

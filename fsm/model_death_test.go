@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
@@ -37,8 +38,9 @@ func (m *model) expire(c *Expire) Result {
 	return Result{Messages: n}
 }
 
-func (m *model) takesDefaultLimit(q *modelQueue) bool {
-	return m.featureLevel >= feature.DefaultDeliveryLimit && slices.Contains(m.queues, q) && q.keepAll && !q.setsLimit
+// isWithinOwnLimit reports whether the limit of q, which may be nil, allows the given failures.
+func (m *model) isWithinOwnLimit(q *modelQueue, failures int64) bool {
+	return m.featureLevel >= feature.DefaultDeliveryLimit && slices.Contains(m.queues, q) && (q.limit < 0 || failures <= q.limit)
 }
 
 func (m *model) deadLetter(c *DeadLetter) Result {
@@ -76,7 +78,7 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 	for to := range reached {
 		for _, d := range history {
 			from := findFirst(m.queues, func(o *modelQueue) bool { return o.vhost == q.vhost && o.name == d.queue })
-			if d.reason == Rejected || d.reason == DeliveryLimit && m.takesDefaultLimit(from) {
+			if d.reason == Rejected || d.reason == DeliveryLimit && m.isWithinOwnLimit(from, math.MaxInt64) {
 				break
 			}
 			if d.queue == to.name {
@@ -84,7 +86,7 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 			}
 		}
 	}
-	keep := q.keep || x.reason == DeliveryLimit && m.takesDefaultLimit(q)
+	keep := q.keep || x.reason == DeliveryLimit && m.isWithinOwnLimit(q, int64(x.DeliveryCount))
 	for to := range reached {
 		if keep && to != q && !to.hasCapacity(1, len(body)) {
 			return Result{Code: QueueFull}

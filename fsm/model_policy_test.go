@@ -127,7 +127,6 @@ func (m *model) configureQueue(q *modelQueue) {
 	if strings.Contains(string(q.arguments), "x-expires") {
 		q.expires = 40
 	}
-	q.setsLimit = q.limit >= 0
 	kind := "classic_queues"
 	if q.keepAll {
 		kind = "quorum_queues"
@@ -149,7 +148,6 @@ func (m *model) configureQueue(q *modelQueue) {
 				}
 				q.ttl, q.limit, q.expires = smaller(q.ttl, d.ttl), smaller(q.limit, d.limit), smaller(q.expires, d.expires)
 				q.dead = q.dead || d.dead != ""
-				q.setsLimit = q.setsLimit || strings.Contains(string(d.definition), "delivery-limit")
 			}
 		}
 	}

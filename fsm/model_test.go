@@ -59,8 +59,6 @@ type modelExchange struct {
 }
 
 type modelQueue struct {
-	setsLimit bool // an argument or a policy has delivery-limit
-
 	number                                  uint64
 	vhost                                   *modelVhost
 	name                                    string

@@ -212,6 +212,10 @@ func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 	if c.IfEmpty && q.messages.Len()+deferred > q.messages.CountLive(c.Held) {
 		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty", c.Name, v.name)
 	}
+	if n := q.messages.DyingLen(); c.IfEmpty && n > 0 && s.featureLevel >= feature.DefaultDeliveryLimit {
+		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty: %d of its messages wait to be dead-lettered",
+			c.Name, v.name, n)
+	}
 	if c.IfEmpty && s.featureLevel >= feature.ScheduledCount && q.mayAwaitMessages() {
 		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty: it has deliver-at-header, "+
 			"and the delayed messages of its vhost may be due for it", c.Name, v.name)

@@ -24,15 +24,15 @@ func (m *Machine) HasRabbitMQDefaults() bool {
 // stay until a queue accepts them, and may return to their queue like rejected ones.
 const DeliveryLimitParameter = "warren_default_delivery_limit"
 
-// takesDefaultLimit reports whether only DeliveryLimitParameter can limit the deliveries of q, which
+// lacksOwnLimit reports whether only DeliveryLimitParameter can have limited the deliveries of q, which
 // may be nil.
-func (s *state) takesDefaultLimit(q *queue) bool {
-	return q != nil && q.rules.TakesDefaultLimit && s.featureLevel >= feature.DefaultDeliveryLimit
+func (s *state) lacksOwnLimit(q *queue) bool {
+	return q != nil && q.rules.DeliveryLimit < 0 && s.featureLevel >= feature.DefaultDeliveryLimit
 }
 
 // deliveryLimit returns the number of failures that a message of q survives, or a negative number.
 func (s *state) deliveryLimit(q *queue) int64 {
-	if !s.takesDefaultLimit(q) || !q.rules.DeadLetter {
+	if !q.rules.TakesDefaultLimit || !q.rules.DeadLetter || s.featureLevel < feature.DefaultDeliveryLimit {
 		return q.rules.DeliveryLimit
 	}
 	value, _ := s.parameters.Get(0, "", DeliveryLimitParameter)

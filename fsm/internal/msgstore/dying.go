@@ -63,6 +63,13 @@ func (q *Queue) DeathReason(sequence uint64) (reason uint8, ok bool) {
 	return cache.slots(q.chunks[where])[position].status().Reason, true
 }
 
+// DyingDeliveries returns the delivery count of a message for which DeathReason has a result.
+func (q *Queue) DyingDeliveries(sequence uint64) uint32 {
+	where, position, _ := q.slotOf(sequence)
+	var cache SlotCache
+	return cache.slots(q.chunks[where])[position].state & maxDeliveryCount
+}
+
 // RemoveDying removes a message that awaits dead-lettering. It ignores any other sequence.
 func (q *Queue) RemoveDying(sequence uint64) {
 	where, position, ok := q.slotOf(sequence)

@@ -1,6 +1,8 @@
 package resume
 
 import (
+	"errors"
+	"strconv"
 	"testing"
 	"time"
 
@@ -110,4 +112,26 @@ func TestMessageOverTheDefaultLimitReturnsFromARetryQueue(t *testing.T) {
 			g.send("jobs", "1", nil)
 		}
 	})
+}
+
+func TestWaitingDeadLetterOutlastsAHigherLimitAndIfEmpty(t *testing.T) {
+	for _, limit := range []int{-1, 3, 100} {
+		t.Run(strconv.Itoa(limit), func(t *testing.T) {
+			onCluster(t, func(t *testing.T, c *testCluster) {
+				g := c.dial("worker")
+				defer g.close()
+				c.poisonedQueue(g, map[string]any{"x-queue-type": "quorum", "x-dead-letter-exchange": "",
+					"x-dead-letter-routing-key": "target"})
+				g.failFirstJob()
+				c.check(g.conn.PutPolicy(g.ctx, client.Policy{Name: "p", Pattern: "jobs", Definition: map[string]any{"delivery-limit": limit}}))
+				c.pass(time.Minute)
+				if _, err := g.DeleteQueue(g.ctx, "jobs", false, true); !errors.Is(err, client.ErrPreconditionFailed) {
+					t.Fatalf("deleting the queue if it is empty gave the error %v", err)
+				}
+				g.fill(client.Queue{Name: "target", Durable: true}, 0)
+				c.pass(time.Minute)
+				c.expectStored("target", 1)
+			})
+		})
+	}
 }

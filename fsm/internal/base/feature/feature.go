@@ -160,6 +160,7 @@ const (
 	// HTTPAuth is the level from which a web service can decide logins. The state machine is unchanged.
 	HTTPAuth = 27
 
-	// DefaultDeliveryLimit is the level from which a parameter can give quorum queues a delivery limit.
+	// DefaultDeliveryLimit is the level from which a parameter can give quorum queues a delivery limit,
+	// and if-empty keeps a queue whose messages wait to be dead-lettered.
 	DefaultDeliveryLimit = 28
 )
