@@ -191,6 +191,7 @@ func (k *memberLink) Notify(lane uint64, n *link.Notice) {
 		a.close(n.Op)
 		return
 	case n.Kind == link.CloseChannel && ch != nil:
+		ch.interrupted.Store(n.Interrupted)
 		ch.Close()
 		a.channels.Delete(n.Channel)
 	case n.Kind == link.DropUpload:

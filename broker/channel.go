@@ -96,6 +96,7 @@ type Channel struct {
 	prefetch    uint32        // prefetch count for new consumers
 	minTimeout  time.Duration // shortest ack timeout of any consumer or get so far; 0 if none
 	timedOut    failure.TimedOut
+	interrupted atomic.Bool // like Session.interrupted; needs no lock
 	mode        Mode
 	ticket      *ticket  // nil until a delivery has one
 	seen        *[]Range // nil unless ListSeen was called

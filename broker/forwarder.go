@@ -16,11 +16,17 @@ func (c *Client) isForwarder() bool {
 	return announced || c.protocol().OnlyForwards()
 }
 
+// Interrupt is Close for a channel that Warren has ended. Its deliveries use no attempt.
+func (ch *Channel) Interrupt() {
+	ch.interrupted.Store(true)
+	ch.Close()
+}
+
 // abandonedKind returns how to requeue deliveries that the client has not settled. No application
-// has seen those of a forwarder, and none has failed at those of an interrupted session. Both use no
-// attempt and no backoff, as far as the feature level allows.
+// has seen those of a forwarder, and none has failed at those of an interrupted session or channel. Both
+// use no attempt and no backoff, as far as the feature level allows.
 func (ch *Channel) abandonedKind() fsm.SettleKind {
-	if ch.session.interrupted.Load() || ch.session.Client.isForwarder() {
+	if ch.interrupted.Load() || ch.session.interrupted.Load() || ch.session.Client.isForwarder() {
 		return ch.allowedKind(fsm.Unseen)
 	}
 	return fsm.Return

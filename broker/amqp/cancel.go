@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// RabbitMQ 4.2 sends basic.cancel only for a deleted queue, so many frameworks ignore it and recover
+// RabbitMQ 4.2 sends basic.cancel only for a deleted queue. Many frameworks ignore it, and recover
 // only from a closed channel. Celery recovers only from basic.cancel. For any other cause, a client
 // therefore gets basic.cancel first, and channel.close unless it replaces the consumer.
 
@@ -30,7 +30,7 @@ func (n *connection) Cancelled(cancelled broker.Cancellation) {
 			c.sendCancel(cancelled.ConsumerTag)
 		}
 	case !n.peer.cancelNotify || n.peer.skipsCancel || cancelled.ConsumerTag == "":
-		c.Abort(n.explainCancellation(cancelled))
+		c.Interrupt(n.explainCancellation(cancelled))
 	default:
 		c.awaitReplacement(n.explainCancellation(cancelled))
 		c.sendCancel(cancelled.ConsumerTag)
@@ -76,7 +76,7 @@ func (c *channel) awaitReplacement(err error) {
 	if c.unreplaced == 1 {
 		c.replacement = time.AfterFunc(replaceTimeout, func() {
 			if c.IsOpen() {
-				c.Abort(err)
+				c.Interrupt(err)
 			}
 		})
 	}

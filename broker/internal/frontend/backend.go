@@ -109,4 +109,5 @@ type backendChannel interface {
 	CountConfirms(confirmed, refused int)
 	CountUnroutable(returned bool)
 	Close()
+	Interrupt()
 }

@@ -48,6 +48,8 @@ func (s holderSession) sendSettlements() { holder.SendSettlements(s.Session) }
 
 type holderChannel struct{ *holder.Channel }
 
+func (c holderChannel) Interrupt() { holder.InterruptChannel(c.Channel) }
+
 func (c holderChannel) topology() Topology { return c.Channel }
 
 func (c holderChannel) batchSettlement(kind fsm.SettleKind, tag uint64, multiple bool) error {

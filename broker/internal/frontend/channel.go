@@ -51,6 +51,7 @@ type Channel struct {
 	tx        *Transaction  // nil unless the channel is transactional
 	closeDone chan struct{} // nil until Close; closed once that request has run
 
+	interrupted    atomic.Bool  // see Interrupt
 	txBytes        atomic.Int64 // bytes buffered in open transactions
 	pendingReturns atomic.Int32 // publishes with Message.Return that await their result
 	uploads        uploads

@@ -51,6 +51,12 @@ func (c *Channel) Abort(err error) {
 	}
 }
 
+// Interrupt is Abort for a close on the broker's initiative, which uses no attempt of the deliveries.
+func (c *Channel) Interrupt(err error) {
+	c.interrupted.Store(true)
+	c.Abort(err)
+}
+
 // Close closes the channel at the client's request. It calls closed once the earlier requests are
 // applied (rule 10), and not at all if the connection ends first. The channel's number is then
 // free, unless the handler's Failed came first.
@@ -166,7 +172,11 @@ func (c *Channel) closeFailed() {
 // applied. It returns false if the connection is closing, which may have interrupted some of them.
 func (c *Channel) release() bool {
 	c.reportUncommitted()
-	c.backend.Close()
+	if c.interrupted.Load() {
+		c.backend.Interrupt()
+	} else {
+		c.backend.Close()
+	}
 	c.releaseTransactionBytes(c.txBytes.Load())
 	c.abandonUploads()
 	ctx := c.session.conn.context

@@ -48,13 +48,18 @@ func (s *Session) Channel(number uint32) (*Channel, error) {
 }
 
 // Close is broker.Channel.Close.
-func (ch *Channel) Close() {
+func (ch *Channel) Close() { ch.close(false) }
+
+// InterruptChannel is like Close, but the deliveries use no attempt.
+func InterruptChannel(ch *Channel) { ch.close(true) }
+
+func (ch *Channel) close(interrupted bool) {
 	s := ch.session
 	ch.counters.sendPending()
 	s.mu.Lock()
 	if !ch.closed {
 		ch.markClosed()
-		s.pushNotice(&link.Notice{Kind: link.CloseChannel, Channel: ch.number})
+		s.pushNotice(&link.Notice{Kind: link.CloseChannel, Channel: ch.number, Interrupted: interrupted})
 	}
 	s.mu.Unlock()
 	s.flush()

@@ -12,7 +12,7 @@ type NoticeKind uint8
 // The kinds of notices, with the fields of Notice that each uses.
 const (
 	Close        NoticeKind = iota + 1 // Interrupted; ends the session
-	CloseChannel                       // Channel
+	CloseChannel                       // Channel, Interrupted
 	DropUpload                         // Number
 	Configure                          // Channel, Settings
 	Take                               // Channel, Tags: a transaction settles the deliveries, so they no longer time out
@@ -49,7 +49,7 @@ type Notice struct {
 	Waits    []time.Duration // with Count, by waits.Reason; older releases neither send nor read them
 	Protocol string          // a protocols.Protocol.Name; older releases send none, and mean AMQP 0-9-1
 
-	Interrupted bool // the holder's node has ended the connection; older releases neither send nor read it
+	Interrupted bool // the holder's node has ended the connection or channel; older releases neither send nor read it
 }
 
 // Limit sets the link credit of a consumer, and stops its drain if one is running. It is answered

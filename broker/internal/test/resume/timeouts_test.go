@@ -145,3 +145,20 @@ func TestGetOfAGoClientTimesOut(t *testing.T) {
 		c.check(again.Ack(g.ctx))
 	}, withConsumerTimeout)
 }
+
+func TestCloseAfterATimeoutUsesNoAttemptOfOtherJobs(t *testing.T) {
+	onCluster(t, func(t *testing.T, c *testCluster) {
+		ch := c.connect()
+		queueOf(ch, "hung", 1, amqp091.Map{"x-delivery-limit": int32(0), "x-consumer-timeout": int32(2000)})
+		queueOf(ch, "healthy", 1, amqp091.Map{"x-delivery-limit": int32(0)})
+		for _, queue := range []string{"hung", "healthy"} {
+			ch.Consume(queue, queue)
+			ch.ExpectBodies("1")
+		}
+		ch.ExpectClose(amqp091.PreconditionFailed, 0, timedOutText)
+		c.pass(time.Second)
+		if hung, healthy := c.messages("hung"), c.messages("healthy"); hung != 0 || healthy != 1 {
+			t.Errorf("%d hung and %d healthy jobs remain, want 0 and 1", hung, healthy)
+		}
+	})
+}
