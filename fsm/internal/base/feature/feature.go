@@ -163,4 +163,13 @@ const (
 	// DefaultDeliveryLimit is the level from which a parameter can give quorum queues a delivery limit,
 	// and if-empty keeps a queue whose messages wait to be dead-lettered.
 	DefaultDeliveryLimit = 28
+	// ScheduledJobs is the level from which a queue keeps its own scheduled messages, a copied
+	// x-delay-id replaces no other job, and the leader limits the number of IDs.
+	ScheduledJobs = 28
+	// CombinedPolicies is the level from which a policy that has only the keys of work queues is merged
+	// with a queue's ordinary policy.
+	CombinedPolicies = 28
+	// Guards is the level from which a pause or a hold keeps an auto-delete queue's messages, and a
+	// deletion or a purge can spare the messages that are newer than its preview.
+	Guards = 28
 )
