@@ -200,6 +200,12 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyDeleteMessages(c)
 	case *Release:
 		return s.applyRelease(c)
+	case *Schedule:
+		return s.applySchedule(c)
+	case *EnqueueScheduled:
+		return s.enqueueAll(&c.Enqueue, nil, c.Due, Result{})
+	case *LimitDelayIDs:
+		s.delayIDs.Limit = c.Max
 	case *Transaction:
 		return s.applyTransaction(c)
 	case *ClientGone:

@@ -86,6 +86,9 @@ type (
 	CreateVhost           = command.CreateVhost
 	PauseQueue            = command.PauseQueue
 	ScaleLimits           = command.ScaleLimits
+	Schedule              = command.Schedule
+	EnqueueScheduled      = command.EnqueueScheduled
+	LimitDelayIDs         = command.LimitDelayIDs
 	RecordClient          = command.RecordClient
 	LeaderResumed         = command.LeaderResumed
 	Steps                 = command.Steps
@@ -196,6 +199,9 @@ const (
 	OpCreateVhost           = command.OpCreateVhost
 	OpPauseQueue            = command.OpPauseQueue
 	OpScaleLimits           = command.OpScaleLimits
+	OpSchedule              = command.OpSchedule
+	OpEnqueueScheduled      = command.OpEnqueueScheduled
+	OpLimitDelayIDs         = command.OpLimitDelayIDs
 	OpRecordClient          = command.OpRecordClient
 	OpLeaderResumed         = command.OpLeaderResumed
 	OpSteps                 = command.OpSteps

@@ -133,7 +133,8 @@ func keepIntact(messages []Message, annotations [][]byte, corrupt *CorruptError)
 }
 
 // StoredQueue identifies anything that stores messages: a queue or a stream, a deleted queue that
-// still has dead letters, the delayed messages of an exchange, or the deferred ones of a queue.
+// still has dead letters, the delayed messages of an exchange, or the deferred or scheduled ones of
+// a queue.
 type StoredQueue struct {
 	Number      uint64
 	Vhost, Name string
@@ -288,7 +289,7 @@ func (s *state) applyDeleteCorrupt(c *DeleteCorrupt) (r Result) {
 		}
 	}
 	if q.isDelayQueue() {
-		q.messages.PruneSchedule()
+		s.pruneDelayed(q)
 		s.counters.delayedDiscarded += r.Messages
 	} else {
 		s.counters.discarded += r.Messages

@@ -26,11 +26,14 @@ func (q *queue) deadlines() (d Deadlines, ok bool) {
 	if q.timed {
 		d.Expiry = q.messages.NextExpiry()
 	}
-	if q.rules.Expires > 0 && !q.inUse && !q.paused {
+	if q.rules.Expires > 0 && q.isUnused() {
 		d.Unused, d.UnusedSince = q.unusedDeadline(), q.unusedSince
 	}
 	return d, d.Expiry != 0 || d.Unused != 0
 }
+
+// isUnused reports whether the queue's x-expires period is running.
+func (q *queue) isUnused() bool { return !q.inUse && !q.paused && q.scheduled == nil }
 
 // unusedDeadline returns when x-expires deletes a queue that stays unused.
 func (q *queue) unusedDeadline() int64 { return max(q.unusedSince+q.rules.Expires, q.hold.End()) }
@@ -49,6 +52,11 @@ func (s *state) reportDeadlines(q *queue) {
 	}
 	if q.deferral != nil {
 		s.reportDeadlines(q.deferral)
+	}
+	if q.rules.Refuses() { // its capacity may have changed
+		for _, part := range q.scheduled.all() {
+			s.reportDeadlines(part)
+		}
 	}
 }
 

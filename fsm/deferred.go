@@ -127,7 +127,6 @@ func (s *state) deferCopies(queues []*queue, p *Publish, body []byte) []*queue {
 		}
 		s.appendDelayed(q.deferral, p, body, 0, "")
 		s.counters.delayed++
-		s.touch(q.deferral)
 	}
 	return queues
 }
@@ -150,12 +149,17 @@ func (s *state) releaseDeferred(q *queue, c *Release) Result {
 	return Result{Messages: 1, Routed: 1}
 }
 
-// waitsForTarget reports whether q is a deferral queue whose first message does not fit its target.
+// needsCapacity reports whether the due messages of the delay queue q wait while its target is full.
+func (q *queue) needsCapacity() bool {
+	return q.target != nil && q.target.rules.Refuses() && (q.scheduleKey == nil || !q.target.deadLettersRefused())
+}
+
+// waitsForTarget reports whether the next message of the delay queue q does not fit its target.
 func (q *queue) waitsForTarget() bool {
-	if q.target == nil {
+	if !q.needsCapacity() {
 		return false
 	}
-	first, ok := q.messages.Next(0)
+	first, ok := q.messages.FirstDue()
 	return ok && !q.target.takesDeferred(1, uint64(q.messages.BodySize(first)))
 }
 

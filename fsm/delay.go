@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/deliverat"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
+	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
 )
 
 // A delayed message waits in a delay queue and is routed when it is due, using the bindings that
@@ -90,16 +91,14 @@ func (s *state) delayRouted(p *Publish, body []byte) (q *queue) {
 	for _, e := range s.router.delays {
 		q = s.delayQueueOf(e)
 		s.appendDelayed(q, p, body, s.router.delay, s.router.deliverAt)
-		if s.router.identified {
-			if previous := s.identifyLast(q, s.router.id); previous != 0 {
-				s.discardOneDelayed(q, previous, "a message with the same x-delay-id replaced it")
-			}
+		if replaced, identified := s.claimDelayID(e.delayScope()); identified {
+			s.identifyLast(e.delayScope(), q, s.router.id, s.router.origin)
+			s.discardCopies(replaced, replacedReason)
 		}
 		if q == e.vhost.delayed {
 			s.countDelayed(e.vhost, e.name, 1)
 		}
 		s.counters.delayed++
-		s.touch(q)
 	}
 	return q
 }
@@ -107,21 +106,35 @@ func (s *state) delayRouted(p *Publish, body []byte) (q *queue) {
 // appendDelayed appends a message that is due in ms milliseconds to the delay queue q. deliverAt
 // names the header whose time that is, if any.
 func (s *state) appendDelayed(q *queue, p *Publish, body []byte, ms int64, deliverAt string) {
+	s.appendContent(q, s.delayedContent(p, body), ms, deliverAt)
+}
+
+func (s *state) delayedContent(p *Publish, body []byte) *msgstore.Content {
 	c := s.newContent(len(body))
 	*c = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: p.Properties,
 		Body: body, ID: s.messageID(s.entry.position)}
 	s.entry.position++
 	s.entry.bodies.Complete(c)
+	return c
+}
+
+// appendContent is appendDelayed for a content that several delay queues may share.
+func (s *state) appendContent(q *queue, c *msgstore.Content, ms int64, deliverAt string) {
 	q.messages.Append(c, max(s.clock, 1)+ms)
 	s.steps.delayed(q, c.ID, ms, deliverAt)
 	s.enqueuedBytes += c.Size()
+	s.touch(q)
+}
+
+// deadLettersRefused reports whether q dead-letters the messages that it refuses when it is full.
+func (q *queue) deadLettersRefused() bool {
+	return q.rules.Overflow == arguments.RejectDead && q.rules.DeadLetter
 }
 
 // wouldDrop reports whether q is full and would refuse a message whose delay is over without
 // dead-lettering it. The message would be lost, because no publisher is waiting for the refusal.
 func (q *queue) wouldDrop(properties []byte, body uint64, now int64) bool {
-	dies := q.rules.Overflow == arguments.RejectDead && q.rules.DeadLetter
-	return !dies && !q.hasCapacity(1, body) && !q.window.Has(properties, now)
+	return !q.deadLettersRefused() && !q.hasCapacity(1, body) && !q.window.Has(properties, now)
 }
 
 // retryBytesPerMS limits the rate, in body bytes per ms, at which delayed messages are retried.
@@ -152,6 +165,9 @@ func (s *state) applyRelease(c *Release) Result {
 	body := s.uploads.Body(p)
 	s.steps.beginFrom(MessageReleased, "", q, c.Sequence, p, body)
 	defer s.steps.end(Result{})
+	if q.scheduleKey != nil {
+		return s.releaseScheduled(q, c, body)
+	}
 	if q.target != nil {
 		return s.releaseDeferred(q, c)
 	}
@@ -168,7 +184,7 @@ func (s *state) applyRelease(c *Release) Result {
 	}
 	awaited := awaitedHeader(e, queues, p.Properties)
 	if awaited != "" { // the offset of real time may have been corrected since the publish
-		if ms := deliverat.Delay(p.Properties, awaited, s.realNow()); ms > 0 {
+		if ms := deliverat.Delay(p.Properties, awaited, s.realNow(), s.featureLevel); ms > 0 {
 			return s.delayAgain(q, c, body, ms, awaited)
 		}
 	}
@@ -195,6 +211,9 @@ func (s *state) applyRelease(c *Release) Result {
 		if s.featureLevel < feature.WorkQueues || awaited == "" && delayOf(properties) > 0 {
 			properties = negateDelay(properties, s.featureLevel)
 		}
+		if s.featureLevel >= feature.ScheduledJobs {
+			properties = delayid.MarkReleased(properties, s.messageID(s.entry.position))
+		}
 		*m = msgstore.Content{Exchange: p.Exchange, RoutingKey: p.RoutingKey, Properties: properties, Body: body,
 			ID: s.messageID(s.entry.position), Transient: table.IsTransient(properties)}
 		s.entry.bodies.Complete(m)
@@ -213,9 +232,16 @@ func (s *state) applyRelease(c *Release) Result {
 
 // delayAgain replaces a due message of q with one that has the same ID and is due in ms milliseconds.
 func (s *state) delayAgain(q *queue, c *Release, body []byte, ms int64, deliverAt string) Result {
-	s.appendDelayed(q, &c.Message, body, ms, deliverAt)
-	if id, ok := s.delayIDs.At(q.number, c.Sequence); ok {
-		s.identifyLast(q, id)
+	to := q
+	if q.scheduleKey != nil {
+		to = s.scheduleQueueOf(q.target, *q.scheduleKey)
+	}
+	s.appendDelayed(to, &c.Message, body, ms, deliverAt)
+	if id, origin, ok := s.delayIDs.At(delayid.Place{Queue: q.number, Sequence: c.Sequence}); ok {
+		s.identifyLast(q.delayScope(), to, id, origin)
+	}
+	if q.scheduleKey != nil && q.messages.Deliveries(c.Sequence) > 0 {
+		to.messages.CountDelivery(to.messages.Last(), false)
 	}
 	s.removeDelayed(q, c.Sequence)
 	return Result{Messages: 1}
@@ -223,6 +249,14 @@ func (s *state) delayAgain(q *queue, c *Release, body []byte, ms int64, deliverA
 
 func (s *state) removeDelayed(q *queue, sequence uint64) {
 	q.messages.Remove(sequence)
+	s.pruneDelayed(q)
+}
+
+// pruneDelayed must follow the removal of messages from the delay queue q.
+func (s *state) pruneDelayed(q *queue) {
 	q.messages.PruneSchedule()
 	s.touch(q)
+	if q.scheduleKey != nil && q.messages.Len() == 0 {
+		s.deleteQueue(q)
+	}
 }

@@ -180,7 +180,7 @@ func TestRestoreRefusesDelayIDsWithoutAMessage(t *testing.T) {
 			number = q.Number
 		}
 		commands := restoreCommands(w, exportOf(w, w.Machine)) // the reader would refuse a later export
-		stateOf(w.Machine).delayIDs.Put(1, number, 2, delayid.ID{1})
+		stateOf(w.Machine).delayIDs.Put(delayid.Scope{Vhost: 1}, delayid.Place{Queue: number, Sequence: 2}, delayid.ID{1}, 0)
 		commands[1] = RestoreImage{Bytes: withState(w, commands[1].(RestoreImage).Bytes, stateOf(w.Machine).view().encode())}
 		results := target.do(commands...)
 		w.wantRefusal(results[len(results)-1], want)
@@ -202,7 +202,7 @@ func TestWatchReportsReplacementsAndCancellations(t *testing.T) {
 	var got []string
 	w.SetWatch(&Watch{Term: w.term, Vhosts: map[uint64][]string{1: nil}, Report: func(_ uint64, steps []MessageStep) {
 		for _, s := range steps {
-			if s.Message == nil {
+			if s.Message == nil && s.Count > 0 {
 				got = append(got, fmt.Sprint(s.Event, " ", s.Runs, ": ", s.Reason))
 			}
 			for _, o := range s.Outcomes {
@@ -213,7 +213,7 @@ func TestWatchReportsReplacementsAndCancellations(t *testing.T) {
 	w.do(scheduled("a", ""), withHeaders("", "q", "", "eta", w.now+4, "x-delay-id", "a"), cancellation("a"), cancellation("a"))
 	want := []string{"delayed: x-delay is 10 ms", "delayed: the time in header 'eta' is 5 ms ahead",
 		"deleted [{1 1}]: a message with the same x-delay-id replaced it", "deleted: it cancels a delayed message",
-		"deleted [{2 2}]: a publish with x-delay-cancel cancelled it", "unroutable: no delayed message matches its x-delay-cancel"}
+		"deleted [{1 1}]: a publish with x-delay-cancel cancelled it", "unroutable: no delayed message matches its x-delay-cancel"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got the steps %q, want %q", got, want)
 	}

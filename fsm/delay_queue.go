@@ -40,11 +40,19 @@ func (v *vhost) allDelayQueues(yield func(*queue) bool) {
 			}
 		}
 	}
+	for _, set := range v.scheduled {
+		for _, q := range set.queues {
+			if !yield(q) {
+				return
+			}
+		}
+	}
 }
 
 func (s *state) countDelayQueues() (n int) {
 	for _, v := range s.vhosts {
-		if n += len(v.delayQueues) + v.deferrals.count; v.delayed != nil {
+		n += len(v.delayQueues) + v.deferrals.count + v.scheduleQueues
+		if v.delayed != nil {
 			n++
 		}
 	}
@@ -82,12 +90,14 @@ func (q *queue) delayingName(published string) string {
 	return published
 }
 
-// initDelayQueue makes q the delay queue of its exchange or vhost, or the deferral queue of its target.
+// initDelayQueue makes q the delay queue of its exchange or vhost, or attaches it to its target.
 func (s *state) initDelayQueue(q *queue) {
 	if len(q.arguments) == 0 {
 		q.vhost.delayed = q
 	} else if _, target := q.deferralNames(); target != "" {
 		q.vhost.deferrals.add(q, q.vhost.queues[target])
+	} else if key, target := parseScheduleArguments(q.arguments); target != "" && s.featureLevel >= feature.ScheduledJobs {
+		q.vhost.addScheduleQueue(q, q.vhost.queues[target], key)
 	} else if e := q.delayingExchange(""); e != nil {
 		q.vhost.delayQueues[e] = q
 	}
@@ -102,7 +112,9 @@ func (s *state) forgetDelayQueue(q *queue) {
 	if v.delayed == q {
 		v.delayed = nil
 	}
-	if q.target != nil {
+	if q.scheduleKey != nil {
+		s.forgetScheduleQueue(q)
+	} else if q.target != nil {
 		v.deferrals.remove(q)
 	}
 	v.delayOrder.set(q, 0)

@@ -18,7 +18,7 @@ func (m *Machine) Delaying(now int64) (numbers []uint64) {
 	}
 	for _, v := range stateOf(m).vhosts {
 		for q := range v.allDelayQueues {
-			if q.target == nil && q.messages.HasDue(now) {
+			if (q.target == nil || q.scheduleKey != nil) && q.messages.HasDue(now) {
 				numbers = append(numbers, q.number)
 			}
 		}
@@ -52,7 +52,7 @@ type DueMessage struct {
 // ReadDue is like ReadDelayed, but merges all delay queues of a vhost, so that messages are
 // released in order of due time whichever exchange delayed them. Its cost depends on the number
 // of messages returned, not on the number of delay queues. After any error it returns no messages.
-// It includes the deferred messages for which their queues have capacity.
+// It includes the scheduled and deferred messages for which their queues have capacity.
 func (m *Machine) ReadDue(vhost uint64, now int64, count, bytes int) (out []DueMessage, err error) {
 	return m.ReadDueWithout(vhost, now, count, bytes, nil)
 }
@@ -84,21 +84,22 @@ func (m *Machine) countDue(vhost uint64, now int64, count, bytes int, without ma
 	if v == nil || count <= 0 {
 		return nil
 	}
-	if q := v.delayOrder.onlyDue(now); q != nil && q.target == nil { // there is nothing to merge
+	if q := v.delayOrder.onlyDue(now); q != nil && !q.needsCapacity() { // there is nothing to merge
 		return map[uint64]int{q.number: count}
 	}
-	counts, deferredBytes, full := make(map[uint64]int), map[*queue]uint64{}, map[*queue]bool{}
+	counts, entering, full := make(map[uint64]int), map[*queue]Amount{}, map[*queue]bool{}
 	var cache msgstore.SlotCache
 	for q, sequence := range v.delayOrder.due(now, full) {
 		if without[q.number][sequence] {
 			continue
 		}
-		if q.target != nil {
-			deferredBytes[q] += uint64(q.messages.BodySize(sequence))
-			if !q.target.takesDeferred(uint64(counts[q.number])+1, deferredBytes[q]) {
+		if q.needsCapacity() {
+			more := Amount{entering[q.target].Messages + 1, entering[q.target].Bytes + uint64(q.messages.BodySize(sequence))}
+			if !q.target.takesDeferred(more.Messages, more.Bytes) {
 				full[q] = true
 				continue
 			}
+			entering[q.target] = more
 		}
 		if bytes -= q.messages.ListedBytes(&cache, sequence); bytes < 0 && len(counts) > 0 {
 			break
@@ -123,7 +124,7 @@ func (m *Machine) NextRelease(vhost uint64) int64 {
 }
 
 // Delayed returns the number of delayed messages in a vhost, keyed by the exchange that delays
-// them.
+// them or, for scheduled ones, to which they were published.
 func (m *Machine) Delayed(vhost uint64) map[string]uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -136,6 +137,9 @@ func (m *Machine) Delayed(vhost uint64) map[string]uint64 {
 		if n := q.messages.Len(); n > 0 {
 			counts[e.name] += n
 		}
+	}
+	for exchange, set := range v.scheduled {
+		counts[exchange] += set.messages
 	}
 	if len(counts) == 0 {
 		return nil

@@ -2,8 +2,8 @@ package fsm
 
 import "github.com/warrenmq/warren/fsm/internal/rules/deliverat"
 
-// The policy key deliver-at-header belongs to queues, because the default exchange takes no policy.
-// The exchange to which the message was published delays it, as it would for x-delay.
+// Below feature.ScheduledJobs, the exchange to which a message was published delays it for
+// deliver-at-header, as it would for x-delay. Such messages stay there after the level has risen.
 
 // deliverAtHeader returns the header that all the queues name, or "".
 func deliverAtHeader(queues []*queue) string {
@@ -20,8 +20,8 @@ func deliverAtHeader(queues []*queue) string {
 
 // delayUntilHeader replaces the route of a message with a delay at its first exchange, if the time in
 // the header is still ahead. now is the real time in Unix ms.
-func (r *router) delayUntilHeader(header string, properties []byte, now int64) {
-	if ms := deliverat.Delay(properties, header, now); ms > 0 {
+func (r *router) delayUntilHeader(header string, properties []byte, now int64, level uint16) {
+	if ms := deliverat.Delay(properties, header, now, level); ms > 0 {
 		r.delay, r.deliverAt, r.delays = ms, header, append(r.delays, r.exchanges[0])
 		// The message passes the other exchanges when it is due. They must not remember it before.
 		r.queues, r.exchanges, r.passed, r.duplicate = r.queues[:0], r.exchanges[:1], r.passed[:0], r.duplicate[:0]

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
@@ -57,8 +58,8 @@ func TestDeliverAtHeaderWaitsForRealTime(t *testing.T) {
 	w.is("at the time", w.bodies(q), "now now now now later")
 }
 
-func TestDeliverAtHeaderNeedsEveryQueue(t *testing.T) {
-	w := newTarget(t)
+func TestExchangeDelaysOnlyIfEveryQueueNamesTheHeader(t *testing.T) {
+	w := newHarnessAt(t, feature.ScheduledJobs-1)
 	w.do(deliverAtPolicy("^eta", "eta"), deliverAtPolicy("^due", "due"))
 	for key, c := range map[string]struct {
 		queues  []string
@@ -106,7 +107,7 @@ func TestDeliverAtHeaderAndDelayHeader(t *testing.T) {
 
 // A message is not its own duplicate when it is routed for the second time.
 func TestDeliverAtHeaderPassesDeduplicationOnce(t *testing.T) {
-	w := newTarget(t)
+	w := newHarnessAt(t, feature.ScheduledJobs-1)
 	q := w.queue("q")
 	w.do(deliverAtPolicy("q", "eta"), PutExchange{Vhost: 1, Name: "once", Type: route.Deduplicating, Arguments: encodeTable("x-cache-size", int32(9))},
 		PutBinding{Vhost: 1, Source: "once", Destination: "q"})
@@ -129,7 +130,7 @@ func TestMovesIgnoreSchedulingHeaders(t *testing.T) {
 }
 
 func TestDeleteIfEmptyKeepsAQueueWhoseMessagesAreNotDue(t *testing.T) {
-	for level, deletes := range map[uint16]bool{LevelWorkQueues: true, MaxFeatureLevel(): false} {
+	for level, deletes := range map[uint16]bool{LevelWorkQueues: true, feature.ScheduledJobs - 1: false} {
 		w := newHarnessAt(t, level)
 		q := w.queue("q")
 		w.queue("other")
@@ -141,6 +142,8 @@ func TestDeleteIfEmptyKeepsAQueueWhoseMessagesAreNotDue(t *testing.T) {
 			continue
 		}
 		w.wantRefusal(r, "deliver-at-header")
+		w.do(RaiseFeatureLevel{Level: feature.ScheduledJobs})
+		w.wantRefusal(w.one(DeleteQueue{Vhost: 1, Name: "q", IfEmpty: true}), "deliver-at-header")
 		w.releaseDue(501)
 		w.is("when it is due", w.bodies(q), "later")
 		w.do(Purge{Queue: q})

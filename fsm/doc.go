@@ -52,7 +52,10 @@
 // queues. A message that waits for a retry instead keeps its position, and its due time is stored
 // with its delivery count.
 //
-// A table maps the hash of each x-delay-id to its message. Unlike a deduplication window it never
+// A queue with deliver-at-header keeps its scheduled messages in such queues too, one for each exchange
+// name, so that counting them reads no file. They are not routed again.
+//
+// A table maps the hash of each x-delay-id to its copies. Unlike a deduplication window it never
 // evicts, because a replaced message would then be delivered. A new ID beyond a limit is refused.
 //
 // # Restoring a backup

@@ -8,7 +8,8 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 )
 
-func (s *state) checkEnqueue(name string, p *Publish) (*queue, Result) {
+// checkEnqueue returns the queue of a message. scheduled says that the message has a due time of its own.
+func (s *state) checkEnqueue(name string, p *Publish, scheduled bool) (*queue, Result) {
 	v := s.vhosts[p.Vhost]
 	if v == nil {
 		return nil, command.NoVhost(p.Vhost)
@@ -22,6 +23,8 @@ func (s *state) checkEnqueue(name string, p *Publish) (*queue, Result) {
 		return nil, noQueue(v, name)
 	case q.exclusive:
 		return nil, refuse(ResourceLocked, "queue '%s' in vhost '%s' is exclusive", name, v.name)
+	case scheduled && !q.canSchedule():
+		return nil, refuseScheduled(q)
 	case len(p.Properties) > maxPropertyBytes:
 		return nil, refuse(ContentTooLarge, "properties of %d bytes are longer than %d",
 			len(p.Properties), maxPropertyBytes)
@@ -30,7 +33,8 @@ func (s *state) checkEnqueue(name string, p *Publish) (*queue, Result) {
 		return nil, incompleteUpload(p)
 	}
 	// The sender retries, so a full queue neither dead-letters the message nor drops an older one.
-	if size := s.sizeOf(p, 1); !v.hasCapacity(size) || !q.fitsWithoutDropping(size.Bodies) {
+	size := s.sizeOf(p, 1)
+	if !v.hasCapacity(size) || !scheduled && !q.fitsWithoutDropping(size.Bodies) && s.earlyBy(q, p.Properties, s.clock) == 0 {
 		return nil, queueFull(0)
 	}
 	return q, Result{}
@@ -46,21 +50,29 @@ func (q *queue) fitsWithoutDropping(bytes uint64) bool {
 	return !q.rules.Exceeded(count+1, size+bytes)
 }
 
-func (s *state) applyEnqueue(c *Enqueue) Result { return s.enqueueAll(c, nil, Result{}) }
+func (s *state) applyEnqueue(c *Enqueue) Result { return s.enqueueAll(c, nil, nil, Result{}) }
 
-// enqueueAll appends the messages, each at or above its entry in sequences if that is not nil. If r
-// is a refusal, it only drops their uploads.
-func (s *state) enqueueAll(c *Enqueue, sequences []uint64, r Result) Result {
+// enqueueAll appends the messages, each at or above its entry in sequences if that is not nil. It
+// schedules those that are early, or all of them if due is not nil. If r is a refusal, it only drops
+// their uploads.
+func (s *state) enqueueAll(c *Enqueue, sequences []uint64, due []int64, r Result) Result {
 	for i := range c.Messages {
 		p := &c.Messages[i]
 		if r.Code == OK {
-			q, refusal := s.checkEnqueue(c.Queue, p)
+			q, refusal := s.checkEnqueue(c.Queue, p, due != nil)
 			if r.Code, r.Message = refusal.Code, refusal.Message; r.Code == OK {
 				if sequences != nil {
 					q.messages.SkipTo(sequences[i])
 				}
 				s.steps.beginAt(q, p, s.uploads.Body(p))
-				s.enqueueRouted(q, p)
+				if due != nil {
+					now := s.realNow()
+					q = s.scheduleAdmitted(q, p, min(max(due[i], now), now+table.MaxExpiration+1)-now)
+				} else if ms := s.earlyBy(q, p.Properties, s.clock); ms > 0 {
+					q = s.scheduleAdmitted(q, p, ms)
+				} else {
+					s.enqueueRouted(q, p)
+				}
 				s.steps.end(Result{})
 				s.counters.published++
 				r.Messages++
@@ -81,8 +93,8 @@ func (s *state) enqueueRouted(q *queue, p *Publish) {
 		ID: s.messageID(s.entry.position), Transient: table.IsTransient(p.Properties)}
 	s.entry.bodies.Complete(m)
 	s.entry.position++
-	s.enqueue([]*queue{q}, m)
-	s.counters.routed++
+	refused, _ := s.enqueue([]*queue{q}, m)
+	s.counters.routed += uint64(1 - refused)
 }
 
 // MaxCopiedSequence bounds the sequences of a CopyToStream, so that offsets stay exact in JSON.
@@ -104,7 +116,7 @@ func (s *state) checkCopy(c *CopyToStream) (*queue, Result) {
 	if r := CheckCursorName(c.Cursor); r.Code != OK {
 		return nil, r
 	}
-	q, r := s.checkEnqueue(c.Queue, &c.Messages[0])
+	q, r := s.checkEnqueue(c.Queue, &c.Messages[0], false)
 	if r.Code != OK {
 		return nil, r
 	}
@@ -119,7 +131,7 @@ func (s *state) checkCopy(c *CopyToStream) (*queue, Result) {
 
 func (s *state) applyCopyToStream(c *CopyToStream) Result {
 	q, r := s.checkCopy(c)
-	if r = s.enqueueAll(&c.Enqueue, c.Sequences, r); r.Messages == 0 {
+	if r = s.enqueueAll(&c.Enqueue, c.Sequences, nil, r); r.Messages == 0 {
 		return r
 	}
 	at, exists := q.stream.cursors[c.Cursor]

@@ -69,6 +69,7 @@ func (m *Machine) Removals() (list []Removal, at int64) {
 			if aged := q.messages.SeekTime(until-q.rules.TTL+1) - q.firstRetained(); aged > 0 {
 				add(until, Removal{"stream", q.vhost.name, q.name, min(aged, q.messages.Len())})
 			}
+		case q.scheduled != nil:
 		case q.autoDelete && q.hadConsumer, q.rules.Expires > 0 && !q.paused && q.unusedDeadline() == until:
 			add(until, Removal{"queue", q.vhost.name, q.name, q.messages.Len()})
 		}

@@ -75,6 +75,7 @@ type image struct {
 	earlierTTLs   []msgstore.EarlierTTLImage
 	workQueues    workQueuesSection
 	scale         scale.Factor
+	v30           sectionV30
 }
 
 type bootImage struct {

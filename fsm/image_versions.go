@@ -84,6 +84,15 @@ type workQueuesSection struct {
 	DelayIDs []delayid.Image
 }
 
+// sectionV30 is the state that image version 30 adds.
+type sectionV30 struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	DelayIDLimit uint32
+	DelayOrigins [][]byte // one for each of workQueuesSection.DelayIDs
+}
+
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the
 // given version consists of.
 func (i *image) eachSection(version uint16, code func(section any) error) error {
@@ -108,6 +117,7 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 		24: &i.earlierTTLs,
 		26: &i.workQueues,
 		28: &i.scale,
+		30: &i.v30,
 	}
 	for added, section := range sections {
 		if section != nil && added <= int(version) {

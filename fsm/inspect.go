@@ -256,7 +256,7 @@ func (q *queue) info() QueueInfo {
 		AutoDelete: q.autoDelete, Arguments: q.arguments, Owner: q.owner, Messages: q.messages.Len(),
 		MessageBytes: q.messages.Bytes(), Limited: q.rules.Limited(), Claimed: claimed, FirstLive: q.firstRetained(),
 		Next: q.messages.NextSequence(), Mark: q.mark,
-		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, Paused: q.paused,
+		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, Paused: q.paused, Scheduled: q.scheduled.total(),
 		UnusedSince: q.unusedSince, Duplicates: q.window.Duplicates(), Governed: governedBy(q.policies, q.policyDefinition)}
 }
 
@@ -282,7 +282,7 @@ func (m *Machine) UnusedQueues(now int64, limit int) []UnusedQueue {
 	defer m.mu.RUnlock()
 	var unused []UnusedQueue
 	for _, q := range stateOf(m).expiring {
-		if !q.inUse && !q.paused && q.unusedDeadline() <= now {
+		if q.isUnused() && q.unusedDeadline() <= now {
 			unused = append(unused, UnusedQueue{q.number, q.unusedSince})
 		}
 	}
@@ -315,7 +315,7 @@ func (m *Machine) AbandonedQueues(before int64, limit int) []uint64 {
 	defer m.mu.RUnlock()
 	var numbers []uint64
 	for n, q := range stateOf(m).abandoned {
-		if max(q.unusedSince, q.hold.End()) <= before {
+		if q.isUnused() && max(q.unusedSince, q.hold.End()) <= before {
 			numbers = append(numbers, n)
 		}
 	}

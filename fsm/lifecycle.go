@@ -118,7 +118,7 @@ func (s *state) renewLease(q *queue) {
 
 func (s *state) applyDeleteUnused(c *DeleteUnused) Result {
 	q := s.queues[c.Queue]
-	if q == nil || q.inUse || q.paused || q.unusedSince > c.Since || s.clock < q.hold.End() {
+	if q == nil || !q.isUnused() || q.unusedSince > c.Since || s.clock < q.hold.End() {
 		return Result{}
 	}
 	if q.mqtt != nil && q.mqtt.Filter != "" && s.mqttSessions.Members(q.vhost.number, q.mqtt.Filter) > 0 {

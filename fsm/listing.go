@@ -208,7 +208,7 @@ func (m *Machine) VhostTotals(number uint64) VhostTotals {
 //go:noinline
 func (m *Machine) DelayedBy(number uint64, exchange string) uint64 {
 	return readVhost(m, number, func(v *vhost) uint64 {
-		n := v.delayedByExchange[exchange]
+		n := v.delayedByExchange[exchange] + v.scheduled[exchange].total()
 		if q := v.delayQueues[v.exchanges[exchange]]; q != nil {
 			n += q.messages.Len()
 		}

@@ -108,7 +108,8 @@ type QueueInfo struct {
 	UnusedSince  int64  // time of the last use in Unix ms; 0 while in use
 	Duplicates   uint64 // number of messages dropped as duplicates
 	Governed
-	Paused bool // see PauseQueue
+	Paused    bool   // see PauseQueue
+	Scheduled uint64 // messages that are not due yet or wait for capacity; not among Messages
 }
 
 // BindingInfo describes a binding.

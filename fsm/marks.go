@@ -24,8 +24,13 @@ func (s *state) applyMarkRuns(c *MarkRuns) {
 func (q *queue) flagRedelivered(list []Message) {
 	for i := range list {
 		m := &list[i]
-		m.Redelivered = m.Redelivered || m.Sequence <= q.redeliveryMark || q.marks.Redelivered(m.Sequence)
+		m.Redelivered = m.Redelivered || q.mayHaveDelivered(m.Sequence)
 	}
+}
+
+// mayHaveDelivered reports whether an earlier leader may have delivered a message.
+func (q *queue) mayHaveDelivered(sequence uint64) bool {
+	return sequence <= q.redeliveryMark || q.marks.Redelivered(sequence)
 }
 
 // Upcoming returns up to limit live messages of a queue in delivery order, their number, and the

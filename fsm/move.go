@@ -35,6 +35,9 @@ func (s *state) applyMove(c *Move) Result {
 
 // move moves one message out of q and returns its entry for Result.Parts.
 func (s *state) move(q *queue, m *Moved, limits *moveLimits) Result {
+	if q.scheduleKey != nil {
+		return s.moveScheduled(q, m)
+	}
 	p := &m.Message
 	if expired, live := q.messages.IsExpired(m.Sequence, s.clock); !live || expired || q.messages.IsClaimed(m.Sequence) {
 		return Result{}
@@ -92,7 +95,7 @@ func (s *state) moveDestinations(q *queue, m *Moved) ([]*queue, Result) {
 		case to == nil || to.vhost != q.vhost:
 			return nil, deletedQueue(m.To)
 		case to == q:
-			return nil, refuse(PreconditionFailed, "the message is already in queue '%s' in vhost '%s'", q.name, q.vhost.name)
+			return nil, alreadyInQueue(q)
 		}
 		return []*queue{to}, Result{}
 	}
@@ -105,6 +108,10 @@ func (s *state) moveDestinations(q *queue, m *Moved) ([]*queue, Result) {
 		return nil, noRoute(q.vhost, &m.Message)
 	}
 	return queues, Result{}
+}
+
+func alreadyInQueue(q *queue) Result {
+	return refuse(PreconditionFailed, "the message is already in queue '%s' in vhost '%s'", q.name, q.vhost.name)
 }
 
 // moveExchange returns the exchange that a message is moved through, or a refusal.
@@ -160,12 +167,12 @@ func (s *state) applyDeleteMessages(c *DeleteMessages) Result {
 	}
 	s.touch(q)
 	n := q.messages.RemoveRuns(q.messages.WithoutClaimed(c.Runs))
+	s.steps.removed(MessageDeleted, "it was selected for deletion", q, c.Runs, n)
 	if q.isDelayQueue() && s.featureLevel >= feature.WorkQueues {
-		q.messages.PruneSchedule()
+		s.pruneDelayed(q)
 		s.counters.delayedDiscarded += n
 	} else {
 		s.counters.discarded += n
 	}
-	s.steps.removed(MessageDeleted, "it was selected for deletion", q, c.Runs, n)
 	return Result{Messages: n}
 }

@@ -59,7 +59,7 @@ func (q *queue) discardsAtOnce() bool { return q.rules.TTL == 0 && !q.rules.Dead
 func (e *Estimator) MoveLimits(source uint64, m *Moved) (limited bool, refusal Result) {
 	s := (*estimator)(e).state()
 	limits := moveLimits{source: s.queues[source], all: true}
-	if limits.source == nil {
+	if limits.source == nil || limits.source.scheduleKey != nil {
 		return false, Result{}
 	}
 	s.router.estimating = true

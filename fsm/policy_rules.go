@@ -77,7 +77,7 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 	if !existed {
 		before = arguments.Limits{Length: -1, Bytes: -1}
 	}
-	delivery := q.deliveryRules()
+	delivery, deliverAt := q.deliveryRules(), q.rules.DeliverAtHeader
 	q.rules, q.policyDefinition = r.rules, r.policyDefinition
 	if q.mqtt != nil {
 		q.restrictMQTTRules()
@@ -96,9 +96,12 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 	if q.deferral != nil { // its messages may fit now
 		s.touch(q.deferral)
 	}
+	for _, part := range q.scheduled.all() { // likewise
+		s.touch(part)
+	}
 	if q.rules.Limits != before && (q.rules.Limited() || before.Limited()) {
 		s.limitsChanged(q)
-	} else if existed && q.deliveryRules() != delivery {
+	} else if existed && (q.deliveryRules() != delivery || q.rules.DeliverAtHeader != deliverAt) {
 		s.entry.limited = append(s.entry.limited, q.number)
 	}
 	if q.stream != nil {

@@ -5,6 +5,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 )
 
@@ -111,8 +112,8 @@ func (s *state) publishExcept(p *Publish, w *withholding) (result Result) {
 		return r
 	}
 	queues := s.route(e, p.RoutingKey, p.Properties, fromPublisher)
-	if s.router.identified && !s.entry.capacityChecked {
-		if r = s.checkDelayID(new(newDelayIDs)); r.Code != OK {
+	if (s.router.identified || len(s.router.scheduled) > 0) && !s.entry.capacityChecked {
+		if r = s.checkDelayLimits(new(delayGrowth), e); r.Code != OK {
 			return r
 		}
 	}
@@ -143,11 +144,11 @@ func (s *state) publishExcept(p *Publish, w *withholding) (result Result) {
 
 // storeRouted appends the message that was just routed to its queues, except those that are full or
 // drop it as a duplicate, and to the delay queues of the exchanges that delay it. routed counts the
-// delay queues, deferred copies and the queues that dropped it as a duplicate too, or what a
+// delayed, scheduled and deferred copies and the queues that dropped it as a duplicate too, or what a
 // cancellation has removed. longest is the accepting queue with the most bytes.
 func (s *state) storeRouted(e *exchange, p *Publish, queues []*queue, w *withholding) (routed uint32, refused int, longest *queue) {
 	body := s.uploads.Body(p)
-	s.countRoute(len(queues))
+	s.countRoute(len(queues) + len(s.router.scheduled))
 	if s.steps.routing {
 		s.steps.routed(&s.router)
 	}
@@ -157,12 +158,15 @@ func (s *state) storeRouted(e *exchange, p *Publish, queues []*queue, w *withhol
 	if w != nil {
 		queues = w.filter(queues, uint64(len(body)))
 	}
-	routed = uint32(len(queues) + len(s.router.delays))
+	routed = uint32(len(queues) + len(s.router.delays) + len(s.router.scheduled))
 	if s.entry.deferring {
 		queues = s.deferCopies(queues, p, body)
 	}
 	if len(s.router.delays) > 0 {
 		longest = s.delayRouted(p, body)
+	}
+	if len(s.router.scheduled) > 0 {
+		longest = s.scheduleRouted(e, p, body)
 	}
 	position := s.entry.position
 	if len(queues) > 0 || routed == 0 { // each delayed copy has a position of its own
@@ -182,6 +186,9 @@ func (s *state) storeRouted(e *exchange, p *Publish, queues []*queue, w *withhol
 	c := s.newContent(len(body))
 	*c = msgstore.Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
 		ID: s.messageID(position), Transient: table.IsTransient(p.Properties)}
+	if s.router.alreadyDue && mentionsDelay(p.Properties) {
+		c.Properties = delayid.MarkReleased(p.Properties, c.ID)
+	}
 	s.entry.bodies.Complete(c)
 	refused, longest = s.enqueue(queues, c)
 	s.counters.routed += uint64(len(queues) - refused)
@@ -327,7 +334,7 @@ func (s *state) applyTransaction(c *Transaction) Result {
 		s.uploads.DropTransaction(c)
 		return refuse(QueueFull, "the transaction's messages would exceed the limit of vhost '%s' (%s)", full.name, limitTable[limit].name)
 	}
-	if r := s.checkDelayIDsForTx(c); r.Code != OK {
+	if r := s.checkDelayLimitsForTx(c); r.Code != OK {
 		s.uploads.DropTransaction(c)
 		return r
 	}

@@ -149,6 +149,7 @@ func (s *state) deleteQueue(q *queue) {
 		s.counters.discarded += q.messages.Len()
 	}
 	delete(s.queues, q.number)
+	s.discardScheduled(q)
 	s.drop.removeQueue(q)
 	s.deleteBindingsInto(q)
 	s.events.recordQueue(EventQueueDeleted, q)
@@ -212,6 +213,10 @@ func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 	if c.IfEmpty && q.messages.Len()+deferred > q.messages.CountLive(c.Held) {
 		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty", c.Name, v.name)
 	}
+	if c.IfEmpty && q.scheduled != nil {
+		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty: %d of its messages are scheduled",
+			c.Name, v.name, q.countScheduledNow())
+	}
 	if n := q.messages.DyingLen(); c.IfEmpty && n > 0 && s.featureLevel >= feature.DefaultDeliveryLimit {
 		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty: %d of its messages wait to be dead-lettered",
 			c.Name, v.name, n)
@@ -220,8 +225,9 @@ func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 		return refuse(PreconditionFailed, "queue '%s' in vhost '%s' not empty: it has deliver-at-header, "+
 			"and the delayed messages of its vhost may be due for it", c.Name, v.name)
 	}
+	scheduled := q.countScheduledNow()
 	s.deleteQueue(q)
-	return Result{Messages: ready + deferred}
+	return Result{Messages: ready + deferred + scheduled}
 }
 
 func (s *state) applyPurge(c *Purge) Result {
@@ -237,7 +243,7 @@ func (s *state) applyPurge(c *Purge) Result {
 	s.steps.emptying(q, kept, false)
 	n := q.messages.RemoveExcept(kept)
 	s.counters.discarded += n
-	return Result{Messages: n}
+	return Result{Messages: n + s.discardScheduled(q)}
 }
 
 func (s *state) applyMark(c *Mark) Result {

@@ -91,7 +91,7 @@ func (r *Replay) Delayed(number uint64) (n uint64, _ error) {
 		return 0, nil
 	}
 	for q := range to.vhost.allDelayQueues {
-		if q.target == to {
+		if q == to.deferral {
 			n += q.messages.Len()
 		}
 		for from := uint64(1); from != 0 && q.target == nil; {

@@ -30,13 +30,18 @@ type router struct {
 	passed    []*exchange // x-message-deduplication exchanges that have not seen it
 	duplicate []*exchange // x-message-deduplication exchanges that have
 
-	cancels    bool       // it is a cancellation, which reaches nothing
-	identified bool       // a publisher has given it an ID, and it is delayed
-	id         delayid.ID // valid if identified
+	scheduled  []scheduledCopy // queues for which it is early, in order of number; not among queues
+	alreadyDue bool            // a queue with deliver-at-header gets it at once
 
-	hasMQTT    bool     // queues includes one of MQTT
-	unselected int      // queues that selectMQTTQueues has removed
-	topics     []string // of keys, once matchSubscriptions needs them; "" for an invalid one
+	cancels    bool       // it is a cancellation, which reaches nothing
+	identified bool       // a publisher has given it an ID, and it is delayed or scheduled
+	id         delayid.ID // valid if identified, like origin
+	origin     delayid.Origin
+
+	hasDeliverAt bool     // queues includes one with deliver-at-header
+	hasMQTT      bool     // queues includes one of MQTT
+	unselected   int      // queues that selectMQTTQueues has removed
+	topics       []string // of keys, once matchSubscriptions needs them; "" for an invalid one
 
 	estimating bool    // no message is a duplicate, because earlier ones may evict its value
 	trace      *tracer // if set, receives the matches in place of queues and exchanges
@@ -56,7 +61,7 @@ const (
 // path is matched against the routing key and the keys in the CC and BCC headers. e may be nil.
 //
 // Routing changes no replicated state. A caller that goes on to store the message must also call
-// delayRouted and recordRouted, before it routes another one.
+// delayRouted, scheduleRouted and recordRouted, before it routes another one.
 //
 // The order of the result differs between nodes, because it depends on the history of the bindings,
 // which snapshots do not preserve. No effect or result of a command may depend on it.
@@ -93,11 +98,19 @@ func (s *state) route(e *exchange, key string, properties []byte, from origin) [
 	if from != fromPublisher || r.estimating { // an estimate assumes that the time in a header has passed
 		return r.queues
 	}
-	if header := deliverAtHeader(r.queues); header != "" && len(r.delays) == 0 {
-		r.delayUntilHeader(header, properties, s.realNow())
+	if s.featureLevel < feature.ScheduledJobs {
+		if header := deliverAtHeader(r.queues); header != "" && len(r.delays) == 0 {
+			r.delayUntilHeader(header, properties, s.realNow(), s.featureLevel)
+		}
+	} else if r.hasDeliverAt {
+		r.separateEarly(properties, s.realNow(), s.featureLevel)
 	}
-	if mentioned && len(r.delays) > 0 && s.featureLevel >= feature.WorkQueues {
+	if mentioned && len(r.delays)+len(r.scheduled) > 0 && s.featureLevel >= feature.WorkQueues {
 		r.id, r.identified = delayid.Of(delayid.Header, key, properties)
+		r.origin = 0
+		if s.featureLevel >= feature.ScheduledJobs {
+			r.origin = delayid.OriginOf(properties)
+		}
 	}
 	return r.queues
 }
@@ -133,6 +146,7 @@ func (r *router) reset(key string, properties []byte) {
 	r.queues, r.exchanges, r.hasMQTT, r.unselected = r.queues[:0], r.exchanges[:0], false, 0
 	r.delay, r.delays, r.passed, r.duplicate = 0, r.delays[:0], r.passed[:0], r.duplicate[:0]
 	r.deliverAt, r.identified = "", false
+	r.scheduled, r.alreadyDue, r.hasDeliverAt = r.scheduled[:0], false, false
 }
 
 // older returns the queue that was created first. Callers use it to choose between queues in the
@@ -155,6 +169,7 @@ func (r *router) reach(q *queue) {
 	if q.visited != r.round {
 		q.visited = r.round
 		r.queues, r.hasMQTT = append(r.queues, q), r.hasMQTT || q.mqtt != nil
+		r.hasDeliverAt = r.hasDeliverAt || q.rules.DeliverAtHeader != ""
 	}
 }
 

@@ -143,6 +143,8 @@ type vhost struct {
 	delayOrder  delayOrder           // derived
 	deferrals   deferralIndex        // derived
 
+	scheduled      map[string]*scheduleSet // derived: by the name of the exchange
+	scheduleQueues int                     // derived: their number
 }
 
 // exchange is an AMQP exchange. The default exchange has an empty name and no bindings, and routes
@@ -211,7 +213,9 @@ type queue struct {
 	window           *dedup.Window // nil unless deduplication is on
 	qos0             *queue        // nil unless this MQTT queue has a second one
 	deferral         *queue        // nil unless copies wait for this queue
-	target           *queue        // nil unless this is a deferral queue
+	scheduled        *scheduleSet  // nil unless the queue has scheduled messages
+	target           *queue        // nil unless this is a deferral queue or a schedule queue
+	scheduleKey      *scheduleKey  // nil unless this is a schedule queue
 	forQoS0          bool          // this is the second queue of an MQTT queue; constant
 	alwaysPersistent bool          // the delivery mode is ignored, as on a quorum queue or a stream (rule 9)
 	into             bindingList
@@ -331,6 +335,9 @@ func (s *state) count(q *queue, messages, bytes uint64) {
 	q.counted, q.countedBytes = messages, bytes
 	if q.isDelayQueue() {
 		s.delayedMessages, s.delayedBytes = s.delayedMessages+more, s.delayedBytes+moreBytes
+		if q.scheduleKey != nil && more != 0 {
+			q.countScheduled(more)
+		}
 		return
 	}
 	s.messages, s.bytes = s.messages+more, s.bytes+moreBytes

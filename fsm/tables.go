@@ -99,6 +99,7 @@ func (t *tables) view(i *image) tablesView {
 	i.linkHold.LinksHeld = t.parameters.LinksHeld()
 	i.Policies, i.keptPolicies.Kept = t.policies.View()
 	i.sessions, i.Uploads, i.scale = t.records.view(), t.uploads.View(), t.scale
+	i.v30.DelayIDLimit = t.delayIDs.Limit
 	return tablesView{t.access.View(), t.dedup.View(), t.producers.View(), t.annotations.View(), t.failures.View(),
 		t.mqttSessions.View(), t.retained.View(), t.clients.View(), t.delayIDs.View()}
 }
@@ -107,7 +108,8 @@ func (t *tables) view(i *image) tablesView {
 func (v *tablesView) addTo(i *image) {
 	i.accounts, i.Windows = v.access.Image(), v.windows.Images()
 	i.v5.Parameters, i.sessions.Records = i.v5.Parameters.Sorted(), slices.Clone(i.sessions.Records)
-	i.nativeClients, i.workQueues.DelayIDs = v.clients.Image(), v.delayIDs.Images()
+	i.nativeClients = v.clients.Image()
+	i.workQueues.DelayIDs, i.v30.DelayOrigins = v.delayIDs.Images()
 	i.Producers, i.v11.ProducerVhosts = v.producers.Images()
 	i.annotated.Annotations = append(v.annotations.Images(), v.failures.Images()...)
 	i.mqtt = mqttSection{Sessions: v.mqttSessions.Values(), Retained: v.retained.Values()}
@@ -119,7 +121,7 @@ func (v *tablesView) addTo(i *image) {
 
 // loadBeforeTopology loads the tables that need only the vhosts.
 func (t *tables) loadBeforeTopology(i *image) error {
-	t.scale = i.scale
+	t.scale, t.delayIDs.Limit = i.scale, i.v30.DelayIDLimit
 	t.records.load(&i.sessions)
 	t.clients.Load(&i.nativeClients)
 	t.parameters.HoldLinks(i.linkHold.LinksHeld)
@@ -146,7 +148,7 @@ func (s *state) loadAfterTopology(i *image) error {
 	if err := s.restoreAnnotations(&i.annotated); err != nil {
 		return err
 	}
-	if err := s.restoreDelayIDs(i.workQueues.DelayIDs); err != nil {
+	if err := s.restoreDelayIDs(i.workQueues.DelayIDs, i.v30.DelayOrigins); err != nil {
 		return err
 	}
 	return s.restoreMQTT(&i.mqtt, i.mqttQueues.Former, i.holds.Sessions)

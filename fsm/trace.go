@@ -25,7 +25,7 @@ const (
 // lists leave out.
 type Trace struct {
 	Keys      []string         // the routing key and the keys in the CC and BCC headers
-	Delay     int64            // in ms; 0 unless an exchange delays the message
+	Delay     int64            // in ms; 0 unless an exchange delays the message or a queue schedules it
 	Exchanges []TracedExchange // breadth first, starting with the exchange published to
 	Queues    []TracedQueue    // sorted by name
 

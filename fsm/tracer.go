@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/rules/deliverat"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
@@ -25,10 +26,12 @@ const (
 
 // tracer runs a router of its own and records what it matches. It only reads the state.
 type tracer struct {
-	router  router
-	message *Publish
-	now     int64
-	result  Trace
+	router    router
+	message   *Publish
+	now       int64
+	realNow   int64
+	schedules bool // queues keep early messages
+	result    Trace
 
 	unique bool // the message is assumed not to be a duplicate
 
@@ -55,7 +58,7 @@ func newTracer(p *Publish) *tracer {
 }
 
 func (t *tracer) run(s *state, now int64) Result {
-	t.now = now
+	t.now, t.realNow, t.schedules = now, now+s.realTime.Offset(now), s.featureLevel >= feature.ScheduledJobs
 	e, r := s.checkPublish(t.message, 0)
 	switch {
 	case r.Code == AccessRefused:
@@ -69,21 +72,22 @@ func (t *tracer) run(s *state, now int64) Result {
 		t.result.Deduplicated++
 	default:
 		t.route(e, fromPublisher)
-		t.delayUntilHeader(now + s.realTime.Offset(now))
+		if s.featureLevel < feature.ScheduledJobs {
+			t.delayUntilHeader(s.featureLevel)
+		}
 	}
 	t.result.ExchangeCount = len(t.pending)
 	t.result.Truncated = t.result.Truncated || t.result.Incomplete || len(t.pending) > len(t.result.Exchanges)
 	return Result{}
 }
 
-// delayUntilHeader moves the whole route behind a delay, if deliver-at-header causes one at the real
-// time now.
-func (t *tracer) delayUntilHeader(now int64) {
+// delayUntilHeader moves the whole route behind a delay, if deliver-at-header causes one.
+func (t *tracer) delayUntilHeader(level uint16) {
 	header, r := deliverAtHeader(t.router.queues), &t.result
 	if header == "" || r.Delay > 0 {
 		return
 	}
-	r.Delay = deliverat.Delay(t.message.Properties, header, now)
+	r.Delay = deliverat.Delay(t.message.Properties, header, t.realNow, level)
 	for i := range r.Exchanges {
 		r.Exchanges[i].Delays, r.Exchanges[i].AfterDelay = r.Delay > 0 && i == 0, r.Delay > 0 && i > 0
 	}
@@ -242,14 +246,21 @@ func (t *tracer) reachQueue(q *queue) (listed, repeat bool) {
 	}
 	t.router.queues = append(t.router.queues, q)
 	outcome, count := TraceEnqueued, &t.result.Enqueued
-	if !t.unique && q.window.Has(t.message.Properties, t.now) {
+	var early int64
+	if header := q.rules.DeliverAtHeader; header != "" && t.schedules && !t.afterDelay {
+		early = deliverat.Delay(t.message.Properties, header, t.realNow, feature.ScheduledJobs)
+	}
+	switch {
+	case early > 0: // the queue's rules apply only when it is due
+		t.result.Delay = max(t.result.Delay, early)
+	case !t.unique && q.window.Has(t.message.Properties, t.now):
 		outcome, count = TraceDuplicate, &t.result.Duplicates
-	} else if !q.hasCapacity(1, 1) {
+	case !q.hasCapacity(1, 1):
 		outcome, count = TraceFull, &t.result.Full
 	}
 	*count++
 	if listed = len(t.result.Queues) < maxTracedQueues; listed {
-		t.result.Queues = append(t.result.Queues, TracedQueue{q.name, outcome, t.afterDelay})
+		t.result.Queues = append(t.result.Queues, TracedQueue{q.name, outcome, t.afterDelay || early > 0})
 	}
 	t.reached[q.number] = listed
 	return listed, false

@@ -29,8 +29,8 @@ func (s *state) createVhost(name string) *vhost {
 func (s *state) insertVhost(number uint64, name string, limits resourceLimits) *vhost {
 	v := &vhost{number: number, name: name, limits: limits, exchanges: make(map[string]*exchange), queues: make(map[string]*queue),
 		bindings: make(map[bindingKey]*binding), delayedByExchange: make(map[string]uint64),
-		delayQueues: make(map[*exchange]*queue),
-		policies:    s.policies.AddVhost(number, name)}
+		delayQueues: make(map[*exchange]*queue), scheduled: make(map[string]*scheduleSet),
+		policies: s.policies.AddVhost(number, name)}
 	s.vhosts[number], s.vhostNames[name] = v, v
 	v.hash = v.digest()
 	s.sum += v.hash

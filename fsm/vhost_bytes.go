@@ -79,8 +79,8 @@ func (s *state) sizeOf(p *Publish, copies int) msgstore.Sizes {
 }
 
 // growth returns the bytes that a publish would add to its vhost: one copy for each exchange that
-// delays it and each destination queue that has not seen it. See queue.wouldDeduplicate for
-// settles.
+// delays it, and each destination queue that schedules it or has not seen it. See
+// queue.wouldDeduplicate for settles.
 func (s *state) growth(e *exchange, p *Publish, settles bool) msgstore.Sizes {
 	copies := 0
 	for _, q := range s.route(e, p.RoutingKey, p.Properties, fromPublisher) {
@@ -88,7 +88,7 @@ func (s *state) growth(e *exchange, p *Publish, settles bool) msgstore.Sizes {
 			copies++
 		}
 	}
-	return s.sizeOf(p, copies+len(s.router.delays))
+	return s.sizeOf(p, copies+len(s.router.delays)+len(s.router.scheduled))
 }
 
 // findFullVhostForTx returns a vhost and its limit that the transaction's publishes would

@@ -29,7 +29,9 @@ func (s *state) charge(v *vhost, size footprint.Size, sign int) {
 }
 
 func (s *state) chargeQueue(q *queue, sign int) {
-	if !q.isDelayQueue() {
+	if q.scheduleKey != nil {
+		s.charge(q.vhost, scheduleQueueSize(q.arguments), sign)
+	} else if !q.isDelayQueue() {
 		s.charge(q.vhost, footprint.Queue(q.name, q.arguments), sign)
 		q.vhost.usage.headers.CountArgument(q.arguments, "x-group-key", sign)
 	}

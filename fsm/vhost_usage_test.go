@@ -38,7 +38,7 @@ func verifyUsage(s *state) error {
 			sizes.Stored += q.messages.StoredBytes()
 			sizes.Count += q.messages.Len() + q.messages.DyingLen()
 			want.memory.Add(q.memoryUsage)
-			if addWindow(q.window); q.name != "" {
+			if addWindow(q.window); q.name != "" || q.scheduleKey != nil {
 				add(footprint.Queue(q.name, q.arguments))
 			}
 			if q.stream != nil {

@@ -186,6 +186,8 @@ func (r *stepRecorder) delayed(q *queue, id [2]uint64, ms int64, deliverAt strin
 	case !r.routing:
 	case deliverAt != "":
 		r.appended(MessageDelayed, fmt.Sprintf("the time in header '%s' is %d ms ahead", deliverAt, ms), q, id)
+	case q.scheduleKey != nil:
+		r.appended(MessageDelayed, fmt.Sprintf("it is due in %d ms", max(ms, 0)), q, id)
 	case q.target != nil || r.steps[r.at].Event == MessageReleased:
 		r.appended(MessageDelayed, "a destination is full", q, id)
 	default:
@@ -273,7 +275,7 @@ func (r *stepRecorder) emptying(q *queue, kept []Run, deleted bool) {
 	s.Count, s.PlaceDeleted = n, deleted
 	if s.Place.Exchange {
 		s.Reason = "the exchange was deleted"
-	} else if deleted {
+	} else if deleted && (q.scheduleKey == nil || q.vhost.queues[q.target.name] != q.target) {
 		s.Reason = "the queue was deleted"
 	}
 }

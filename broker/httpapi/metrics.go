@@ -144,7 +144,7 @@ var (
 		gauge("index_paged_bytes", "Size of the message index pages that this node has moved to temporary files on disk.", func(t *fsm.Totals) float64 { return float64(t.IndexPagedBytes) }),
 		gauge("deduplication_values", "Header values stored for message deduplication.", func(t *fsm.Totals) float64 { return float64(t.Remembered) }),
 		gauge("upload_bytes", "Size of the parts of large message bodies whose publish has not completed yet.", func(t *fsm.Totals) float64 { return float64(t.UploadBytes) }),
-		gauge("delayed_messages", "Delayed messages that are not due yet and are therefore in no queue.", func(t *fsm.Totals) float64 { return float64(t.Waiting) }),
+		gauge("delayed_messages", "Delayed messages that are not due yet, including each copy that a queue keeps as scheduled.", func(t *fsm.Totals) float64 { return float64(t.Waiting) }),
 		gauge("delayed_message_bytes", "Total size of the delayed messages that are not due yet.", func(t *fsm.Totals) float64 { return float64(t.WaitingBytes) }),
 	}
 	machineCounters = []metric[fsm.Totals]{
@@ -158,7 +158,7 @@ var (
 		counter("cluster_dead_unrouted_total", "Dead-lettered messages that were routed to no queue (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.DeadUnrouted) }),
 		counter("cluster_over_delivery_limit_total", "Messages that exceeded their queue's delivery limit (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.OverDeliveryLimit) }),
 		counter("cluster_discarded_total", "Messages removed by purging or deleting their queue (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.Discarded) }),
-		counter("cluster_moved_total", "Messages moved by operators (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.Moved) }),
+		counter("cluster_moved_total", "Messages moved by operators, and queued ones that became scheduled (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.Moved) }),
 		counter("cluster_dropped_max_length_total", "Messages dropped or dead-lettered because their queue reached its length limit (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.DroppedMaxLength) }),
 		counter("cluster_refused_max_length_total", "Messages rejected by a queue's length limit, counted once per queue (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.RefusedMaxLength) }),
 		counter("cluster_refused_max_bytes_total", "Messages rejected by a virtual host's max-bytes limit (cluster-wide).", func(t *fsm.Totals) float64 { return float64(t.RefusedMaxBytes) }),

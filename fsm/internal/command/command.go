@@ -59,6 +59,10 @@ func Size(c Command) int {
 		return fixed + c.size()
 	case CopyToStream:
 		return Size(&c)
+	case *EnqueueScheduled:
+		return fixed + c.size() + 9*len(c.Due)
+	case *Schedule:
+		return fixed + Size(&c.Message)
 	case RestorePart:
 		return fixed + len(c.Bytes)
 	case RestoreShared:

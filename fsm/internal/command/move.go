@@ -47,7 +47,8 @@ func decodeDeadLetter(d *Decoder) Command {
 //
 // Message is the message as it was published: Exchange, RoutingKey, Properties including BCC, and
 // Body or Upload. Result.Messages is 1 if the message was due, and Result.Routed is the number of
-// queues reached. The message is dropped if its exchange is gone or no binding matches.
+// queues reached. The message is dropped if its exchange is gone or no binding matches. A scheduled or
+// deferred message is not routed, but enters its queue.
 type Release struct {
 	Queue, Sequence uint64
 	Message         Publish
@@ -59,7 +60,9 @@ func (c Release) appendTo(b []byte) []byte {
 	return c.Message.encode(wire.AppendUint(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), c.Sequence))
 }
 
-func decodeRelease(d *Decoder) Command {
+func decodeRelease(d *Decoder) Command { return d.release() }
+
+func (d *Decoder) release() *Release {
 	d.ExpectArray(2)
 	r := &Release{Queue: d.Uint(), Sequence: d.Uint()}
 	d.Publish(&r.Message)
@@ -85,6 +88,8 @@ type Moved struct {
 //
 // Result.Messages is the number moved. Result.Parts holds a Result for each message, in order, with
 // the number of queues reached in Routed or the reason why the message stayed in Code.
+//
+// Queue may hold scheduled messages. Each then needs a To, where it keeps its due time.
 type Move struct {
 	Queue    uint64
 	Messages []Moved // at most MaxMoved

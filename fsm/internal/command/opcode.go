@@ -96,6 +96,9 @@ const (
 	OpCreateVhost           Opcode = 122
 	OpPauseQueue            Opcode = 123
 	OpScaleLimits           Opcode = 124
+	OpSchedule              Opcode = 130
+	OpEnqueueScheduled      Opcode = 131
+	OpLimitDelayIDs         Opcode = 132
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -199,6 +202,9 @@ func init() {
 		OpCreateVhost:           {level: feature.VhostSetup, decode: decodeCreateVhost, once: true},
 		OpPauseQueue:            {level: feature.WorkQueues, decode: decodePauseQueue},
 		OpScaleLimits:           {level: feature.ScaledLimits, decode: decodeScaleLimits},
+		OpSchedule:              {level: feature.ScheduledJobs, decode: decodeSchedule},
+		OpEnqueueScheduled:      {level: feature.ScheduledJobs, decode: decodeEnqueueScheduled},
+		OpLimitDelayIDs:         {level: feature.ScheduledJobs, decode: decodeLimitDelayIDs},
 	}
 }
 

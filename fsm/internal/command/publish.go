@@ -13,6 +13,7 @@ import "github.com/warrenmq/warren/fsm/internal/base/wire"
 //
 // From feature level 24, deliver-at-header delays a message too, and x-delay-id replaces a delayed
 // one. A publish with x-delay-cancel is not stored, and Routed counts the messages that it removed.
+// From level 28, each queue with deliver-at-header keeps its own copy, which Routed counts.
 type Publish struct {
 	Vhost      uint64
 	Exchange   string

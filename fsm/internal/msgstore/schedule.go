@@ -152,15 +152,16 @@ const minRebuilt = 64
 // more than half of it.
 func (q *Queue) PruneSchedule() {
 	if uint64(len(*q.schedule)) > 2*q.count+minRebuilt {
-		*q.schedule = slices.Clone(slices.DeleteFunc(*q.schedule, func(a dueTime) bool { return !q.isLive(a.sequence) }))
+		*q.schedule = slices.Clone(slices.DeleteFunc(*q.schedule, func(a dueTime) bool { return !q.IsLive(a.sequence) }))
 		q.schedule.heapify()
 	}
-	for len(*q.schedule) > 0 && !q.isLive((*q.schedule)[0].sequence) {
+	for len(*q.schedule) > 0 && !q.IsLive((*q.schedule)[0].sequence) {
 		q.schedule.pop()
 	}
 }
 
-func (q *Queue) isLive(sequence uint64) bool {
+// IsLive reports whether the queue has a message, and it does not await dead-lettering.
+func (q *Queue) IsLive(sequence uint64) bool {
 	_, _, ok := q.at(sequence)
 	return ok
 }
@@ -168,6 +169,14 @@ func (q *Queue) isLive(sequence uint64) bool {
 // HasDue reports whether any delayed message is due at time now. EnableSchedule must have been
 // called.
 func (q *Queue) HasDue(now int64) bool { return len(*q.schedule) > 0 && (*q.schedule)[0].at <= now }
+
+// FirstDue returns the delayed message that is due first. The schedule must have been pruned.
+func (q *Queue) FirstDue() (sequence uint64, ok bool) {
+	if len(*q.schedule) == 0 {
+		return 0, false
+	}
+	return (*q.schedule)[0].sequence, true
+}
 
 // IsDue reports whether a delayed message is live and due at time now.
 func (q *Queue) IsDue(sequence uint64, now int64) bool {
@@ -188,7 +197,7 @@ func (q *Queue) ReadDue() DueReader { return DueReader{q, q.schedule.read()} }
 // Next returns the next message and its due time, unless there is none or it is not due at now.
 func (r *DueReader) Next(now int64) (sequence uint64, at int64, ok bool) {
 	for {
-		if a, ok := r.schedule.next(now); !ok || r.queue.isLive(a.sequence) {
+		if a, ok := r.schedule.next(now); !ok || r.queue.IsLive(a.sequence) {
 			return a.sequence, a.at, ok
 		}
 	}

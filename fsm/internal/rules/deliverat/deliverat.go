@@ -8,12 +8,14 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
 // Delay returns the ms for which a message must wait at the real time now, in Unix ms. It returns 0
-// if the named header is missing, malformed, in the past or more than ten years ahead.
-func Delay(properties []byte, header string, now int64) int64 {
+// if the named header is missing, malformed, in the past or more than ten years ahead. From
+// feature.ScheduledJobs on, a time without an offset is in UTC.
+func Delay(properties []byte, header string, now int64, level uint16) int64 {
 	tag, value, _ := table.Header(properties, header)
 	field := table.Field{Tag: tag, Value: value}
 	at, ok := field.Integer()
@@ -22,7 +24,7 @@ func Delay(properties []byte, header string, now int64) int64 {
 	}
 	switch tag {
 	case 'S', 'x':
-		at, ok = parseText(value)
+		at, ok = parseText(value, level >= feature.ScheduledJobs)
 	case 'T': // the publisher has dropped the fraction of the second
 		at, ok = int64(min(binary.BigEndian.Uint64(value), 1<<48))*1000+999, true
 	}
@@ -34,8 +36,8 @@ func Delay(properties []byte, header string, now int64) int64 {
 
 // parseText returns the Unix ms of an RFC 3339 time or a decimal integer. Some protocols have only
 // text headers.
-func parseText(b []byte) (ms int64, ok bool) {
-	if ms, ok = parseRFC3339(b); ok {
+func parseText(b []byte, assumeUTC bool) (ms int64, ok bool) {
+	if ms, ok = parseRFC3339(b, assumeUTC); ok {
 		return ms, true
 	}
 	ms, err := strconv.ParseInt(string(b), 10, 64)
@@ -44,11 +46,14 @@ func parseText(b []byte) (ms int64, ok bool) {
 
 // parseRFC3339 rounds up to whole ms. Package time is not used, because what it accepts depends on
 // the release of Go.
-func parseRFC3339(b []byte) (ms int64, ok bool) {
+func parseRFC3339(b []byte, assumeUTC bool) (ms int64, ok bool) {
 	p := parser{rest: b}
 	year, month, day := p.number(4, 1, 9999, "-"), p.number(2, 1, 12, "-"), p.number(2, 1, 31, "Tt ")
 	hour, minute, second := p.number(2, 0, 23, ":"), p.number(2, 0, 59, ":"), p.number(2, 0, 60, "")
-	fraction, offset := p.fraction(), p.offset()
+	fraction, offset := p.fraction(), int64(0)
+	if len(p.rest) > 0 || !assumeUTC {
+		offset = p.offset()
+	}
 	days := daysBefore(year, month) + day - 1
 	ok = !p.failed && len(p.rest) == 0 && days < daysBefore(year, month+1)
 	return (((days*24+hour)*60+minute-offset)*60+second)*1000 + fraction, ok

@@ -8,9 +8,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/base/table/tabletest"
 )
+
+const level = feature.ScheduledJobs
+
+func TestEarlierLevelsNeedAnOffset(t *testing.T) {
+	properties := tabletest.Properties(tabletest.Encode("eta", "1970-01-01T00:00:05"), 2)
+	if got := Delay(properties, "eta", 1, level-1); got != 0 {
+		t.Errorf("got a delay of %d ms, want none", got)
+	}
+}
 
 func TestDelay(t *testing.T) {
 	now := time.Date(2027, 1, 3, 12, 0, 0, 0, time.UTC).UnixMilli()
@@ -25,7 +35,8 @@ func TestDelay(t *testing.T) {
 		"2027-01-03T13:00:05+01:":          0,
 		"2027-01-03T12:00:00Z":             1,
 		"2027-01-03T11:59:59.999Z":         0,
-		"2027-01-03T12:00:05":              0, // no offset
+		"2027-01-03T12:00:05":              5001, // UTC, as in Celery
+		"2027-01-03 12:00:05.25":           5251,
 		"2027-02-29T12:00:00Z":             0,
 		"2027-01-03T12:00:05.Z":            0,
 		"2027-01-03T12:00:05Z ":            0,
@@ -41,10 +52,10 @@ func TestDelay(t *testing.T) {
 		nil:                                0,
 	} {
 		properties := tabletest.Properties(tabletest.Encode("task", "add", "eta", value), 2)
-		if got := Delay(properties, "eta", now); got != want {
+		if got := Delay(properties, "eta", now, level); got != want {
 			t.Errorf("%#v: got a delay of %d ms, want %d", value, got, want)
 		}
-		if got := Delay(properties, "other", now); got != 0 {
+		if got := Delay(properties, "other", now, level); got != 0 {
 			t.Errorf("%#v: got a delay of %d ms from a missing header", value, got)
 		}
 	}
@@ -53,7 +64,7 @@ func TestDelay(t *testing.T) {
 func TestFloatIsRoundedUp(t *testing.T) {
 	for ms, want := range map[float64]int64{104_999.5: 5001, 99_000: 0, math.NaN(): 0, math.Inf(1): 0} {
 		header := binary.BigEndian.AppendUint64([]byte("\x03etad"), math.Float64bits(ms))
-		if got := Delay(tabletest.Properties(header, 2), "eta", 100_000); got != want {
+		if got := Delay(tabletest.Properties(header, 2), "eta", 100_000, level); got != want {
 			t.Errorf("%v: got a delay of %d ms, want %d", ms, got, want)
 		}
 	}
@@ -62,7 +73,7 @@ func TestFloatIsRoundedUp(t *testing.T) {
 func TestTimestampWaitsForTheEndOfItsSecond(t *testing.T) {
 	for seconds, want := range map[uint64]int64{99: 0, 105: 6000, 1<<64 - 1: 0} {
 		header := binary.BigEndian.AppendUint64([]byte("\x03etaT"), seconds)
-		if got := Delay(tabletest.Properties(header, 2), "eta", 100_000); got != want {
+		if got := Delay(tabletest.Properties(header, 2), "eta", 100_000, level); got != want {
 			t.Errorf("%d s: got a delay of %d ms, want %d", seconds, got, want)
 		}
 	}
@@ -75,15 +86,15 @@ func FuzzParseRFC3339(f *testing.F) {
 		f.Add(seed, int64(1_798_977_605_123_456))
 	}
 	f.Fuzz(func(t *testing.T, text string, micro int64) {
-		Delay([]byte(text), "eta", micro>>16)
+		Delay([]byte(text), "eta", micro>>16, level)
 		ceiling := func(at time.Time) int64 { return at.Add(time.Millisecond - 1).UnixMilli() }
 		if at := time.UnixMicro(micro >> 8).In(time.FixedZone("", int(micro%1440)*60)); at.Year() > 0 {
 			printed := at.Format(time.RFC3339Nano)
-			if got, ok := parseRFC3339([]byte(printed)); !ok || got != ceiling(at) {
+			if got, ok := parseRFC3339([]byte(printed), true); !ok || got != ceiling(at) {
 				t.Fatalf("%q: got %d, %t; want %d", printed, got, ok, ceiling(at))
 			}
 		}
-		got, ok := parseRFC3339([]byte(text))
+		got, ok := parseRFC3339([]byte(text), false)
 		if !ok || text[17:19] == "60" { // package time has no leap seconds
 			return
 		}

@@ -57,19 +57,50 @@ func FuzzOf(f *testing.F) {
 // A valid image encodes to the same bytes again, and leaves nothing behind with its queue.
 func FuzzLoad(f *testing.F) {
 	var seed Table
-	seed.Put(1, 7, 3, ID{1})
-	seed.Put(1, 7, 2, ID{2})
-	entries := seed.View().Images()[0].Entries
-	f.Add(entries)
-	f.Add(entries[1:])
-	f.Add(slices.Concat(entries, entries))
-	f.Fuzz(func(t *testing.T, entries []byte) {
+	in := Scope{Vhost: 1}
+	seed.Put(in, Place{7, 3}, ID{1}, 5)
+	seed.Put(in, Place{7, 2}, ID{2}, 0)
+	images, origins := seed.View().Images()
+	entries := images[0].Entries
+	f.Add(entries, origins[0])
+	f.Add(entries[1:], []byte{})
+	f.Add(slices.Concat(entries, entries), []byte{})
+	f.Fuzz(func(t *testing.T, entries, origins []byte) {
 		var table Table
-		if table.Load(1, &Image{Queue: 7, Entries: entries}) && !bytes.Equal(table.View().Images()[0].Entries, entries) {
-			t.Error("the image changed")
+		if table.Load(in, &Image{Queue: 7, Entries: entries}, origins) {
+			images, got := table.View().Images()
+			if !bytes.Equal(images[0].Entries, entries) || !bytes.Equal(bytes.Trim(got[0], "\x00"), bytes.Trim(origins, "\x00")) {
+				t.Error("the image changed")
+			}
 		}
-		if table.DeleteQueue(7); table.Sum() != 0 || table.Len() != 0 || table.VhostBytes(1) != 0 {
+		table.DeleteQueue(7)
+		if table.Sum() != 0 || table.Len() != 0 || table.VhostBytes(1) != 0 || len(table.scopes) != 0 {
 			t.Errorf("got %+v, want an empty table", table)
 		}
 	})
+}
+
+func TestCopiesLeaveInAnyOrder(t *testing.T) {
+	in := Scope{Vhost: 1, Exchange: "x"}
+	for _, order := range [][]uint64{{1, 2, 3}, {2, 1, 3}, {3, 2, 1}, {2, 3, 1}} {
+		var table Table
+		want := []Place{{1, 9}, {2, 9}, {3, 9}}
+		for _, at := range want {
+			table.Put(in, at, ID{1}, 0)
+		}
+		for n, queue := range order {
+			if n == 1 {
+				table.DeleteQueue(queue)
+			} else {
+				table.Remove(Place{queue, 9})
+			}
+			want = slices.DeleteFunc(want, func(p Place) bool { return p.Queue == queue })
+			if got, _ := table.Find(in, ID{1}); !slices.Equal(got, want) {
+				t.Errorf("order %v, without queue %d: got the copies %v, want %v", order, queue, got, want)
+			}
+		}
+		if table.Sum() != 0 || len(table.scopes) != 0 {
+			t.Errorf("order %v: got %+v, want an empty table", order, table)
+		}
+	}
 }

@@ -12,10 +12,41 @@ import (
 const (
 	Header       = "x-delay-id"
 	CancelHeader = "x-delay-cancel"
+	// ReleasedHeader marks an ID as copied from a message that was due. Its text is unique to that message.
+	ReleasedHeader = "x-delay-released"
 )
 
-// ID identifies a message among those that one exchange delays.
+// ID identifies a message among those of one Scope.
 type ID [16]byte
+
+// Origin is the hash of the ReleasedHeader with which a message was published, or 0 without one.
+type Origin uint64
+
+// OriginOf returns the Origin of a publish.
+func OriginOf(properties []byte) Origin {
+	_, value, _ := table.Header(properties, ReleasedHeader)
+	if len(value) == 0 {
+		return 0
+	}
+	sum := sha256.Sum256(value)
+	return Origin(binary.BigEndian.Uint64(sum[:]) | 1)
+}
+
+// MarkReleased returns the properties with a new ReleasedHeader if they have an ID. message is the
+// due message's ID in the cluster.
+func MarkReleased(properties []byte, message [2]uint64) []byte {
+	if _, value, _ := table.Header(properties, Header); len(value) == 0 {
+		return properties
+	}
+	var headers []byte
+	for _, f := range table.Headers(properties, nil) {
+		if f.Name != ReleasedHeader {
+			headers = f.Append(headers)
+		}
+	}
+	text := strconv.FormatUint(message[0], 10) + "-" + strconv.FormatUint(message[1], 10)
+	return table.WithHeaders(properties, table.AppendText(headers, ReleasedHeader, text))
+}
 
 // Cancels reports whether a publish with these properties is a cancellation.
 func Cancels(properties []byte) bool {

@@ -5,8 +5,6 @@ package delayid
 
 import (
 	"cmp"
-	"encoding/binary"
-	"maps"
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/cowlist"
@@ -14,27 +12,50 @@ import (
 )
 
 const (
-	// Max is the number of IDs in a cluster.
+	// Max is the number of IDs in a cluster, whatever its memory. Each copy of a message counts.
 	Max = 4 << 20
-	// EntryBytes is the memory of an ID, including its copy during a snapshot.
+	// EntryBytes is the estimated memory of an ID.
 	EntryBytes = 160
 )
 
-// entry is immutable except for row, which views do not read.
-type entry struct {
-	id       ID
-	sequence uint64
-	row      int // index in partition.rows
+// Scope is the exchange within which IDs are unique. It is known by name, and need not exist.
+type Scope struct {
+	Vhost    uint64
+	Exchange string
 }
 
-func (e *entry) hash(queue uint64) uint64 {
-	return digest.Bytes(digest.Mix(digest.Mix(digest.SeedDelayID, queue), e.sequence), e.id[:])
+// Place is where a copy of a message waits.
+type Place struct{ Queue, Sequence uint64 }
+
+// entry is the ID of one copy. Views read only id, origin and sequence, which are immutable.
+type entry struct {
+	id             ID
+	origin         Origin
+	sequence       uint64
+	partition      *partition
+	row            int    // index in partition.rows
+	previous, next *entry // the other copies, in no order
+}
+
+func (e *entry) hash() uint64 {
+	h := digest.Bytes(digest.Mix(digest.Mix(digest.SeedDelayID, e.partition.queue), e.sequence), e.id[:])
+	if e.origin != 0 {
+		h = digest.Mix(h, uint64(e.origin))
+	}
+	return h
+}
+
+// scope holds the IDs of one Scope. It is never empty.
+type scope struct {
+	Scope
+	byID       map[ID]*entry // the first copy
+	partitions int
 }
 
 // partition holds the IDs of one delay queue. It is never empty.
 type partition struct {
-	vhost      uint64
-	byID       map[ID]*entry
+	queue      uint64
+	scope      *scope
 	bySequence map[uint64]*entry
 	rows       cowlist.List[entry]
 	sum        uint64
@@ -42,17 +63,29 @@ type partition struct {
 
 // Table holds the IDs of all delay queues. The zero value is empty.
 type Table struct {
+	// Limit is the number of IDs that the cluster's memory allows, or 0 until the leader has set it.
+	Limit uint32
+
+	scopes  map[Scope]*scope
 	queues  map[uint64]*partition
 	inVhost map[uint64]int
 	count   int
 	sum     uint64
 }
 
-// Sum returns the table's contribution to the state hash, which is 0 if it is empty.
-func (t *Table) Sum() uint64 { return t.sum }
+// Sum returns the table's contribution to the state hash, which is 0 for the zero value.
+func (t *Table) Sum() uint64 {
+	if t.Limit == 0 {
+		return t.sum
+	}
+	return t.sum + digest.Mix(digest.SeedDelayID, uint64(t.Limit))
+}
 
 // Len returns the number of IDs.
 func (t *Table) Len() int { return t.count }
+
+// Capacity returns the number of IDs beyond which a new one is refused.
+func (t *Table) Capacity() int { return int(min(cmp.Or(t.Limit, Max), Max)) }
 
 // Bytes returns the estimated memory of the table.
 func (t *Table) Bytes() uint64 { return uint64(t.count) * EntryBytes }
@@ -60,133 +93,108 @@ func (t *Table) Bytes() uint64 { return uint64(t.count) * EntryBytes }
 // VhostBytes returns the part of Bytes that belongs to a vhost.
 func (t *Table) VhostBytes(vhost uint64) uint64 { return uint64(t.inVhost[vhost]) * EntryBytes }
 
-// Find returns the sequence of the message that has an ID, or 0.
-func (t *Table) Find(queue uint64, id ID) uint64 {
-	if p := t.queues[queue]; p != nil && p.byID[id] != nil {
-		return p.byID[id].sequence
-	}
-	return 0
-}
-
-// At returns the ID of a message, if it has one.
-func (t *Table) At(queue, sequence uint64) (id ID, ok bool) {
-	if p := t.queues[queue]; p != nil && p.bySequence[sequence] != nil {
-		return p.bySequence[sequence].id, true
-	}
-	return id, false
-}
-
-// Put gives an ID to a message that has none, regardless of limits. It returns the sequence of the
-// message that had the ID before, or 0.
-func (t *Table) Put(vhost, queue, sequence uint64, id ID) (previous uint64) {
-	if t.queues == nil {
-		t.queues, t.inVhost = map[uint64]*partition{}, map[uint64]int{}
-	}
-	p := t.queues[queue]
-	if p == nil {
-		p = &partition{vhost: vhost, byID: map[ID]*entry{}, bySequence: map[uint64]*entry{}}
-		t.queues[queue] = p
-	}
-	if old := p.byID[id]; old != nil {
-		previous = old.sequence
-		t.remove(p, queue, old)
-	}
-	e := &entry{id: id, sequence: sequence}
-	p.byID[id], p.bySequence[sequence], e.row = e, e, p.rows.Add(e)
-	t.add(p, 1, e.hash(queue))
-	return previous
-}
-
-// Remove removes the ID of a message, if it has one.
-func (t *Table) Remove(queue, sequence uint64) {
-	if p := t.queues[queue]; p != nil && p.bySequence[sequence] != nil {
-		t.remove(p, queue, p.bySequence[sequence])
-		if p.rows.Len() == 0 {
-			delete(t.queues, queue)
+// Find returns the copies of the message that has an ID, in ascending order of queue, and its Origin.
+func (t *Table) Find(in Scope, id ID) (copies []Place, origin Origin) {
+	if s := t.scopes[in]; s != nil {
+		for e := s.byID[id]; e != nil; e = e.next {
+			copies, origin = append(copies, Place{e.partition.queue, e.sequence}), max(origin, e.origin)
 		}
 	}
+	slices.SortFunc(copies, func(a, b Place) int { return cmp.Compare(a.Queue, b.Queue) })
+	return copies, origin
 }
 
-// DeleteQueue removes the IDs of a queue in constant time.
-func (t *Table) DeleteQueue(queue uint64) {
-	if p := t.queues[queue]; p != nil {
-		t.add(p, -p.rows.Len(), -p.sum)
-		delete(t.queues, queue)
+// At returns the ID of a message and its Origin, if it has an ID.
+func (t *Table) At(at Place) (id ID, origin Origin, ok bool) {
+	if p := t.queues[at.Queue]; p != nil && p.bySequence[at.Sequence] != nil {
+		e := p.bySequence[at.Sequence]
+		return e.id, e.origin, true
 	}
+	return id, 0, false
 }
 
-func (t *Table) remove(p *partition, queue uint64, e *entry) {
-	delete(p.byID, e.id)
+// Put gives an ID to a copy that has none, regardless of limits. All copies in a queue have the same
+// Scope.
+func (t *Table) Put(in Scope, at Place, id ID, origin Origin) {
+	p := t.partitionOf(in, at.Queue)
+	e := &entry{id: id, origin: origin, sequence: at.Sequence, partition: p, next: p.scope.byID[id]}
+	if e.next != nil {
+		e.next.previous = e
+	}
+	p.scope.byID[id], p.bySequence[at.Sequence], e.row = e, e, p.rows.Add(e)
+	t.add(p, 1, e.hash())
+}
+
+func (t *Table) partitionOf(in Scope, queue uint64) *partition {
+	if t.queues == nil {
+		t.scopes, t.queues, t.inVhost = map[Scope]*scope{}, map[uint64]*partition{}, map[uint64]int{}
+	}
+	if t.queues[queue] == nil {
+		if t.scopes[in] == nil {
+			t.scopes[in] = &scope{Scope: in, byID: map[ID]*entry{}}
+		}
+		t.scopes[in].partitions++
+		t.queues[queue] = &partition{queue: queue, scope: t.scopes[in], bySequence: map[uint64]*entry{}}
+	}
+	return t.queues[queue]
+}
+
+// Remove removes the ID of a copy, if it has one.
+func (t *Table) Remove(at Place) {
+	p := t.queues[at.Queue]
+	if p == nil || p.bySequence[at.Sequence] == nil {
+		return
+	}
+	e := p.bySequence[at.Sequence]
+	p.scope.unlink(e)
 	delete(p.bySequence, e.sequence)
 	if moved := p.rows.Remove(e.row); moved != nil {
 		moved.row = e.row
 	}
-	t.add(p, -1, -e.hash(queue))
+	t.add(p, -1, -e.hash())
+	if p.rows.Len() == 0 {
+		t.DeleteQueue(at.Queue)
+	}
+}
+
+func (s *scope) unlink(e *entry) {
+	if e.next != nil {
+		e.next.previous = e.previous
+	}
+	switch {
+	case e.previous != nil:
+		e.previous.next = e.next
+	case e.next != nil:
+		s.byID[e.id] = e.next
+	default:
+		delete(s.byID, e.id)
+	}
+}
+
+// DeleteQueue removes the IDs of a queue. That takes constant time if no other queue shares their Scope.
+func (t *Table) DeleteQueue(queue uint64) {
+	p := t.queues[queue]
+	if p == nil {
+		return
+	}
+	t.add(p, -p.rows.Len(), -p.sum)
+	delete(t.queues, queue)
+	p.scope.partitions--
+	if p.scope.partitions == 0 {
+		delete(t.scopes, p.scope.Scope)
+		return
+	}
+	for _, e := range p.bySequence {
+		p.scope.unlink(e)
+	}
 }
 
 // add updates the totals.
 func (t *Table) add(p *partition, count int, hash uint64) {
 	p.sum, t.sum, t.count = p.sum+hash, t.sum+hash, t.count+count
-	if t.inVhost[p.vhost] += count; t.inVhost[p.vhost] == 0 {
-		delete(t.inVhost, p.vhost)
+	vhost := p.scope.Vhost
+	t.inVhost[vhost] += count
+	if t.inVhost[vhost] == 0 {
+		delete(t.inVhost, vhost)
 	}
-}
-
-// View is a Table at one point in time. Any goroutine may read it without a lock.
-type View map[uint64]cowlist.View[entry]
-
-// View captures the table without visiting its entries.
-func (t *Table) View() View {
-	v := make(View, len(t.queues))
-	for queue, p := range t.queues {
-		v[queue] = p.rows.View()
-	}
-	return v
-}
-
-// Image holds the IDs of one queue in a snapshot. Its encoded fields never change.
-type Image struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
-	Queue   uint64
-	Entries []byte // each a big-endian sequence and an ID, in ascending order of sequence
-}
-
-const encodedBytes = 8 + len(ID{})
-
-// Images returns the IDs in ascending order of queue.
-func (v View) Images() (list []Image) {
-	for _, queue := range slices.Sorted(maps.Keys(v)) {
-		entries := slices.SortedFunc(v[queue].All, func(a, b *entry) int { return cmp.Compare(a.sequence, b.sequence) })
-		b := make([]byte, 0, len(entries)*encodedBytes)
-		for _, e := range entries {
-			b = append(binary.BigEndian.AppendUint64(b, e.sequence), e.id[:]...)
-		}
-		list = append(list, Image{Queue: queue, Entries: b})
-	}
-	return list
-}
-
-// All yields the sequence and the ID of each complete entry.
-func (i *Image) All(yield func(uint64, ID) bool) {
-	for b := i.Entries; len(b) >= encodedBytes && yield(binary.BigEndian.Uint64(b), ID(b[8:])); {
-		b = b[encodedBytes:]
-	}
-}
-
-// Load adds the IDs of a queue in a vhost. It reports whether the image is valid, and the first of
-// its queue.
-func (t *Table) Load(vhost uint64, i *Image) bool {
-	if t.queues[i.Queue] != nil || len(i.Entries)%encodedBytes != 0 || t.count+len(i.Entries)/encodedBytes > Max {
-		return false
-	}
-	last := uint64(0)
-	for sequence, id := range i.All {
-		if sequence <= last || t.Put(vhost, i.Queue, sequence, id) != 0 {
-			return false
-		}
-		last = sequence
-	}
-	return last > 0
 }
