@@ -24,6 +24,7 @@ type applyContext struct {
 	dropped         int    // messages dropped by length limits so far; see maxDropped
 	capacityChecked bool   // the current command already checked that its messages fit the limits
 	deferring       bool   // the current command is a PublishOrDefer
+	unprompted      bool   // no client has sent the messages of the current command; see isUnprompted
 	refusedBy       *queue // the oldest full queue that has refused the current publish
 
 	// The entry's effects, which are passed to the Observer. See Applied.
@@ -139,7 +140,9 @@ func (s *state) applyNext(d *command.Decoder, ring *hashRing) (Result, error) {
 		if s.pending != nil {
 			return s.dispatchRestoring(c), nil
 		}
+		s.entry.unprompted = isUnprompted(op)
 		r := s.dispatch(c)
+		s.entry.unprompted = false
 		if s.steps.watch != nil && !s.steps.begun && (r.Code != OK || r.Duplicate) {
 			s.steps.unattempted(c, r, s.vhosts, &s.uploads)
 		}
@@ -178,6 +181,8 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyDeleteBinding(c)
 	case *Purge:
 		return s.applyPurge(c)
+	case *Previewed:
+		return s.applyPreviewed(c)
 	case *Publish:
 		return s.applyPublish(c)
 	case *Settle:

@@ -86,6 +86,7 @@ type (
 	CreateVhost           = command.CreateVhost
 	PauseQueue            = command.PauseQueue
 	ScaleLimits           = command.ScaleLimits
+	Previewed             = command.Previewed
 	Schedule              = command.Schedule
 	EnqueueScheduled      = command.EnqueueScheduled
 	LimitDelayIDs         = command.LimitDelayIDs
@@ -199,6 +200,7 @@ const (
 	OpCreateVhost           = command.OpCreateVhost
 	OpPauseQueue            = command.OpPauseQueue
 	OpScaleLimits           = command.OpScaleLimits
+	OpPreviewed             = command.OpPreviewed
 	OpSchedule              = command.OpSchedule
 	OpEnqueueScheduled      = command.OpEnqueueScheduled
 	OpLimitDelayIDs         = command.OpLimitDelayIDs

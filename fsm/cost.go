@@ -260,6 +260,8 @@ func (e *estimator) topologyWork(c Command) (work int) {
 		}
 	case DeleteQueue:
 		return e.deletionWork(e.state().queues[c.Number])
+	case Previewed:
+		return e.topologyWork(c.Command)
 	case DeleteUnused:
 		return e.deletionWork(e.state().queues[c.Queue])
 	case ConsumerPresence:

@@ -4,6 +4,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/tables/hold"
 )
 
@@ -17,6 +18,7 @@ func (s *state) beginHold(now int64) {
 		}
 		claimed, claimedBytes := q.messages.Claimed()
 		q.hold = q.hold.Renewed(q.number, until, claimed, claimedBytes)
+		s.allowExcess(q, q.messages.Len(), q.messages.Bytes())
 		if q.stream != nil { // newer messages wait too, because a stream is trimmed only from its head
 			q.messages.PostponeTTL(until)
 		}
@@ -32,7 +34,52 @@ func (s *state) applyRecordRecovery(c *RecordRecovery) Result {
 	}
 	s.recovery = strings.Clone(c.ID)
 	s.beginHold(s.clock)
+	if s.featureLevel >= feature.Guards { // the directory may be a copy, whose links would drain their sources
+		s.parameters.HoldExistingLinks()
+	}
 	return Result{Created: true}
+}
+
+// isHeld reports whether the hold keeps the messages of q from auto-delete and from its length limits.
+func (s *state) isHeld(q *queue) bool {
+	return q.hold != nil && s.clock < q.hold.Until && s.featureLevel >= feature.Guards
+}
+
+// isUnprompted reports whether Warren itself sends the messages of a command. The length limits of a
+// held queue do not apply to them.
+func isUnprompted(op Opcode) bool {
+	return op == OpDeadLetter || op == OpRelease || op == OpPublishOrDefer || op == OpPublishEvent
+}
+
+// waivesLimits reports whether q takes the messages of the current command beyond its length limits.
+func (s *state) waivesLimits(q *queue) bool { return s.entry.unprompted && s.isHeld(q) }
+
+// allowExcess lets q, if it is held, keep that many ready messages and bytes.
+func (s *state) allowExcess(q *queue, count, bytes uint64) {
+	if s.isHeld(q) {
+		q.hold = q.hold.Covering(&q.rules.Limits, count, bytes)
+	}
+}
+
+// keepReady lets q, if it is held, keep its ready messages.
+func (s *state) keepReady(q *queue) {
+	if q.hold != nil {
+		count, bytes := q.ready()
+		s.allowExcess(q, count, bytes)
+	}
+}
+
+// EvictsOnlyForClients reports whether a queue is held and drops its oldest messages for a Publish, but
+// not for a PublishOrDefer.
+func (m *Machine) EvictsOnlyForClients(vhost uint64, queue string) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	s := stateOf(m)
+	if v := s.vhosts[vhost]; v != nil && v.queues[queue] != nil {
+		q := v.queues[queue]
+		return s.isHeld(q) && q.rules.Limited() && !q.rules.Refuses()
+	}
+	return false
 }
 
 // Removal is a queue or an MQTT session that the end of a hold deletes unless its client returns,

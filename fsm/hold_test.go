@@ -26,7 +26,7 @@ func (w *harness) removals() (lines []string) {
 	return lines
 }
 
-func TestHoldOnAQueueEndsWithItsFirstConsumer(t *testing.T) {
+func TestHoldOnAQueueEndsWhenItsConsumersLeaveItEmpty(t *testing.T) {
 	source, w := newHarness(t), newTarget(t)
 	source.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-expires", int32(10))},
 		PutQueue{Vhost: 1, Name: "week", Durable: true, Arguments: encodeTable("x-expires", int32(7*hold.Period))})
@@ -38,7 +38,9 @@ func TestHoldOnAQueueEndsWithItsFirstConsumer(t *testing.T) {
 	w.is("deadline", w.Deadlines(q).Unused, w.now+hold.Period)
 	w.is("removals", w.removals(), []string{"queue q 1"})
 	w.do(ConsumerPresence{Queue: q, Present: true}, ConsumerPresence{Queue: q})
-	w.is("deadline after a consumer", w.Deadlines(q).Unused, w.now+10)
+	w.is("deadline after a consumer has left a message", w.Deadlines(q).Unused, w.now+hold.Period)
+	w.do(ConsumerPresence{Queue: q, Present: true}, Purge{Queue: q}, ConsumerPresence{Queue: q})
+	w.is("deadline after a consumer has left none", w.Deadlines(q).Unused, w.now+10)
 
 	old := newHarness(t)
 	old.do(raiseTo(feature.Hold - 1)...)

@@ -256,7 +256,8 @@ func (q *queue) info() QueueInfo {
 		AutoDelete: q.autoDelete, Arguments: q.arguments, Owner: q.owner, Messages: q.messages.Len(),
 		MessageBytes: q.messages.Bytes(), Limited: q.rules.Limited(), Claimed: claimed, FirstLive: q.firstRetained(),
 		Next: q.messages.NextSequence(), Mark: q.mark,
-		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, Paused: q.paused, Scheduled: q.scheduled.total(),
+		Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, Paused: q.paused,
+		Scheduled: q.scheduled.total(), hiddenEnds: q.hiddenEnds(),
 		UnusedSince: q.unusedSince, Duplicates: q.window.Duplicates(), Governed: governedBy(q.policies, q.policyDefinition)}
 }
 

@@ -45,8 +45,10 @@ func (q *queue) hasCapacity(messages, bytes uint64) bool {
 }
 
 // enforceLimits drops ready messages until q is within its limits or the log entry may drop no more
-// (see maxDropped). Later Trim commands drop the rest.
+// (see maxDropped). Later Trim commands drop the rest. It follows a requeue, for which a held queue
+// drops nothing.
 func (s *state) enforceLimits(q *queue) {
+	s.keepReady(q)
 	s.entry.dropped += int(s.trim(q, max(maxDropped-s.entry.dropped, minDropped)))
 }
 
@@ -67,6 +69,9 @@ func (s *state) trimOverfull(queues []*queue) {
 func (s *state) trim(q *queue, limit int) (dropped uint64) {
 	if !q.rules.Limited() || q.rules.Overflow != arguments.DropHead {
 		return 0
+	}
+	if s.waivesLimits(q) {
+		s.keepReady(q)
 	}
 	for q.mustDrop() {
 		if limit == 0 {

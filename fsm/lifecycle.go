@@ -1,6 +1,10 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
+)
 
 // maxBoots limits the number of recorded boot IDs. The oldest are dropped.
 const maxBoots = 256
@@ -19,6 +23,13 @@ func (s *state) applyClientGone(c *ClientGone) Result {
 func (s *state) applyLeaderStarted(c *LeaderStarted) Result {
 	s.deleteAllRecords()
 	s.beginLeadership(c.Leader, c.Cold, c.Boots)
+	if c.Cold { // applications may need longer than the cluster to start again
+		for _, q := range s.queues {
+			if !s.isHeld(q) {
+				s.awaitNextConsumer(q)
+			}
+		}
+	}
 	s.unclaimAll()
 	return Result{}
 }
@@ -87,7 +98,7 @@ func (s *state) applyConsumerPresence(c *ConsumerPresence) Result {
 	s.touch(q)
 	if c.Present {
 		q.hadConsumer, q.inUse, q.unusedSince = true, true, 0
-		if q.stream == nil {
+		if q.stream == nil && s.featureLevel < feature.Guards {
 			q.hold = q.hold.Consumed()
 		}
 		return Result{}
@@ -95,7 +106,12 @@ func (s *state) applyConsumerPresence(c *ConsumerPresence) Result {
 	if q.inUse {
 		q.inUse, q.unusedSince = false, s.clock
 	}
-	if q.autoDelete && q.hadConsumer {
+	if s.isHeld(q) && q.stream == nil && !q.hasMessages() {
+		q.hold = q.hold.Consumed()
+	}
+	if s.suspendsAutoDelete(q) {
+		s.awaitNextConsumer(q)
+	} else if q.autoDelete && q.hadConsumer {
 		s.deleteQueue(q)
 	}
 	return Result{}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/spool"
+	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store/segment"
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -110,6 +111,8 @@ type QueueInfo struct {
 	Governed
 	Paused    bool   // see PauseQueue
 	Scheduled uint64 // messages that are not due yet or wait for capacity; not among Messages
+
+	hiddenEnds command.Preview
 }
 
 // BindingInfo describes a binding.

@@ -13,7 +13,11 @@ import (
 
 // apply applies a command to the model. The command must be within the size limits.
 func (m *model) apply(c Command) Result {
+	op := OpcodeOf(c)
+	m.unprompted = op == OpDeadLetter || op == OpRelease
 	switch c := c.(type) {
+	case *PauseQueue, *RecordRecovery, *Previewed:
+		return m.applyGuard(c)
 	case *Annotate:
 		return m.annotate(c)
 	case *PutVhost:
@@ -357,12 +361,10 @@ func (m *model) applyLifecycle(c Command) Result {
 			if q.inUse {
 				q.inUse, q.since = false, m.clock
 			}
-			if q.autoDelete && q.hadConsumer {
-				m.removeQueue(q)
-			}
+			m.consumersLeft(q)
 		}
 	case *DeleteUnused:
-		if q := m.queueByNumber(c.Queue); q != nil && !q.inUse && q.since <= c.Since {
+		if q := m.queueByNumber(c.Queue); q != nil && !q.inUse && !q.paused && !m.isHeld(q) && q.since <= c.Since {
 			m.removeQueue(q)
 			return Result{Messages: uint64(len(q.live))}
 		}

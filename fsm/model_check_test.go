@@ -38,7 +38,7 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 		i, ok := machine.QueueByNumber(q.number)
 		want := QueueInfo{Number: q.number, Vhost: q.vhost.name, Name: q.name, Durable: q.durable, Exclusive: q.exclusive, AutoDelete: q.autoDelete,
 			Arguments: i.Arguments, Owner: q.owner, Messages: uint64(len(q.live)), FirstLive: q.last + 1, Next: q.last + 1, Mark: q.mark,
-			Limited: q.length >= 0 || q.bytes >= 0, Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, UnusedSince: q.since, Duplicates: q.window.refused,
+			Limited: q.length >= 0 || q.bytes >= 0, Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, Paused: q.paused, UnusedSince: q.since, Duplicates: q.window.refused,
 			Governed: Governed{q.policy, q.operator, i.Definition}}
 		for _, x := range q.live {
 			want.MessageBytes += uint64(len(x.Body))
@@ -292,6 +292,7 @@ func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) 
 				results = append(results, m.apply(c))
 			}
 		}
+		m.shrinkSurpluses()
 		entry := b.Finish()
 		first.SetWatch(steps.watch(t, m.term))
 		got, err := first.Apply(m.index, m.term, bytes.Clone(entry))

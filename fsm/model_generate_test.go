@@ -264,6 +264,8 @@ func (d drawer) command() Command {
 			return d.raise()
 		}
 		return &FoundCluster{ID: drawOf(d, "cluster", "c1", "c2")}
+	case 39, 40, 41:
+		return d.guardCommand()
 	case 38:
 		return d.access()
 	case 35, 36, 37:

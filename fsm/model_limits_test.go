@@ -72,7 +72,7 @@ func (q *modelQueue) hasCapacity(messages, size int) bool {
 
 // enforceLimits drops the oldest ready messages until the queue is within its limits.
 func (m *model) enforceLimits(q *modelQueue) {
-	for (q.overflow == "" || q.overflow == "drop-head") && q.exceeds(0, 0) {
+	for (q.overflow == "" || q.overflow == "drop-head") && q.exceeds(-q.surplus, -q.surplusBytes) {
 		first, lowest := uint64(0), 256
 		for i := range q.live {
 			if x := &q.live[i]; !x.claimed && q.level(x) < lowest {
@@ -171,7 +171,7 @@ func (d drawer) claim() *Claim {
 // checkLimits checks that a drop-head queue is within its limits, and that the queue's index of
 // messages reserved for delivery is consistent.
 func checkLimits(t *rapid.T, q *queue) {
-	if q.rules.Overflow == arguments.DropHead && q.rules.Exceeded(q.ready()) {
+	if q.rules.Overflow == arguments.DropHead && q.mustDrop() {
 		count, size := q.ready()
 		t.Fatalf("queue '%s' has %d ready messages of %d bytes, which exceeds %+v", q.name, count, size, q.rules.Limits)
 	}

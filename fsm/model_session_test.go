@@ -19,6 +19,10 @@ func (m *model) applySession(c Command) Result {
 			for i := range q.live {
 				q.live[i].claimed = false
 			}
+			if c.Cold && q.autoDelete && !m.isHeld(q) && m.featureLevel >= LevelGuards {
+				q.hadConsumer = false
+			}
+			m.keepReady(q)
 			m.enforceLimits(q)
 		}
 	case *LeaderResumed:

@@ -31,6 +31,8 @@ type model struct {
 	counters        counters
 	grown, deleted  map[uint64]bool
 	checked         bool // the current command already checked that its messages fit
+	unprompted      bool // no client has sent the messages of the current command
+	recovery        string
 	policies        []*modelPolicy
 	access          modelAccess
 }
@@ -80,6 +82,7 @@ type modelQueue struct {
 	live, dying                             []modelMessage
 	window                                  modelWindow
 	step                                    modelStep
+	modelGuards
 }
 
 type modelMessage struct {
@@ -329,7 +332,8 @@ func (m *model) enqueue(reached map[*modelQueue]bool, exchange, key string, prop
 		} else if limited {
 			expires = now + own
 		}
-		if !m.checked && !q.hasCapacity(1, len(body)) {
+		waived := m.unprompted && m.isHeld(q)
+		if !m.checked && !waived && !q.hasCapacity(1, len(body)) {
 			expires = 0
 			delete(reached, q)
 			m.counters.refusedMaxLength++
@@ -357,6 +361,9 @@ func (m *model) enqueue(reached map[*modelQueue]bool, exchange, key string, prop
 			x.claimed = true
 		}
 		q.live = append(q.live, x)
+		if waived {
+			m.keepReady(q)
+		}
 		m.enforceLimits(q)
 		m.grown[q.number] = true
 	}
@@ -408,6 +415,7 @@ func (m *model) settle(c *Settle) Result {
 		}
 		m.counters.overDeliveryLimit += q.kill(DeliveryLimit, func(x *modelMessage) bool { return q.limit >= 0 && int64(x.DeliveryCount) > q.limit })
 		m.counters.returned += n
+		m.keepReady(q)
 		m.enforceLimits(q)
 	case Unclaim:
 		for i := range q.live {
@@ -416,6 +424,7 @@ func (m *model) settle(c *Settle) Result {
 				n++
 			}
 		}
+		m.keepReady(q)
 		m.enforceLimits(q)
 	}
 	return Result{Messages: n}

@@ -216,7 +216,7 @@ func (s *state) enqueueUntil(queues []*queue, c *msgstore.Content, expires int64
 	}
 	for _, q := range queues {
 		limited := q.rules.Limited()
-		if limited && !s.entry.capacityChecked && !q.hasCapacity(1, uint64(c.BodySize())) {
+		if limited && !s.entry.capacityChecked && !q.hasCapacity(1, uint64(c.BodySize())) && !s.waivesLimits(q) {
 			s.refuseMessage(q, c)
 			refused++
 			continue

@@ -41,6 +41,7 @@ func (s *state) applyPauseQueue(c *PauseQueue) Result {
 			q.name, q.vhost.name)
 	case q.paused != c.Paused:
 		q.paused = c.Paused
+		s.awaitNextConsumer(q)
 		s.renewLease(q)
 		s.touch(q)
 		s.entry.limited = append(s.entry.limited, q.number)

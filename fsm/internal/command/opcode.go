@@ -96,9 +96,10 @@ const (
 	OpCreateVhost           Opcode = 122
 	OpPauseQueue            Opcode = 123
 	OpScaleLimits           Opcode = 124
-	OpSchedule              Opcode = 130
-	OpEnqueueScheduled      Opcode = 131
-	OpLimitDelayIDs         Opcode = 132
+	OpPreviewed             Opcode = 125
+	OpSchedule              Opcode = 126
+	OpEnqueueScheduled      Opcode = 127
+	OpLimitDelayIDs         Opcode = 128
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -202,6 +203,7 @@ func init() {
 		OpCreateVhost:           {level: feature.VhostSetup, decode: decodeCreateVhost, once: true},
 		OpPauseQueue:            {level: feature.WorkQueues, decode: decodePauseQueue},
 		OpScaleLimits:           {level: feature.ScaledLimits, decode: decodeScaleLimits},
+		OpPreviewed:             {level: feature.Guards, decode: decodePreviewed},
 		OpSchedule:              {level: feature.ScheduledJobs, decode: decodeSchedule},
 		OpEnqueueScheduled:      {level: feature.ScheduledJobs, decode: decodeEnqueueScheduled},
 		OpLimitDelayIDs:         {level: feature.ScheduledJobs, decode: decodeLimitDelayIDs},

@@ -159,6 +159,7 @@ var brokerOpcodes = map[string]string{
 	"Annotate":            "only over AMQP 1.0; broker/internal/frontend tests its read permission",
 	"DeleteCursor":        "only over HTTP; see the matrix in broker/management",
 	"PauseQueue":          "only over HTTP; see the matrix in broker/management",
+	"Previewed":           "only over HTTP; see the matrix in broker/management",
 	"BeginRestore":        "only over HTTP; see the matrix in broker/management",
 	"RestorePart":         "only over HTTP; see the matrix in broker/management",
 	"RestoreImage":        "only over HTTP; see the matrix in broker/management",

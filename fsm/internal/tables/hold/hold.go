@@ -21,8 +21,8 @@ type Queue struct {
 	// Until is the time before which a queue is not deleted as unused, and a stream is not trimmed by
 	// age.
 	Until int64
-	// The surplus is by how much a queue may exceed its length limits, because its unacknowledged
-	// messages were requeued. It shrinks with the queue, and has no time limit.
+	// The surplus is by how much a queue may exceed its length limits, because of messages that were
+	// requeued, or that Warren added during the hold. It shrinks with the queue, and has no time limit.
 	Surplus, SurplusBytes uint64
 }
 
@@ -42,7 +42,7 @@ func (h *Queue) Renewed(number uint64, until int64, requeued, requeuedBytes uint
 	return &Queue{Number: number, Until: until, Surplus: requeued, SurplusBytes: requeuedBytes}
 }
 
-// Consumed returns what remains of the hold once the queue has a consumer.
+// Consumed returns what remains of the hold once a consumer has ended it.
 func (h *Queue) Consumed() *Queue {
 	if h == nil {
 		return nil
@@ -56,6 +56,11 @@ func (h *Queue) Shrunk(limits *arguments.Limits, count, bytes uint64) *Queue {
 		return nil
 	}
 	return h.with(h.Until, min(h.Surplus, excess(count, limits.Length)), min(h.SurplusBytes, excess(bytes, limits.Bytes)))
+}
+
+// Covering returns the hold with at least the surplus that a queue of the given size needs.
+func (h *Queue) Covering(limits *arguments.Limits, count, bytes uint64) *Queue {
+	return h.with(h.Until, max(h.Surplus, excess(count, limits.Length)), max(h.SurplusBytes, excess(bytes, limits.Bytes)))
 }
 
 func excess(size uint64, limit int64) uint64 {

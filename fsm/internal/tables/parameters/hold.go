@@ -16,6 +16,17 @@ func (list Images) Links() (n int) {
 // parameter, so definitions neither contain nor change it.
 func (t *Table) HoldLinks(held bool) { t.held = held }
 
+// HoldExistingLinks sets the hold if there is a shovel or a federation upstream.
+func (t *Table) HoldExistingLinks() {
+	for key := range t.values {
+		if key.countsAsShovel() {
+			t.held = true
+			t.env.Changed()
+			return
+		}
+	}
+}
+
 // LinksHeld reports whether the hold is set.
 func (t *Table) LinksHeld() bool { return t.held }
 
