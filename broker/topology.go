@@ -12,7 +12,6 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/format/reserved"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
-	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -295,75 +294,6 @@ func (s *Session) describeQueue(ctx context.Context, name string) (*link.Answer,
 	}
 	answer.Details = d
 	return answer, nil
-}
-
-// DeleteQueue deletes a queue and returns the number of ready messages that it had. Deleting a
-// queue that does not exist is not an error.
-func (s *Session) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpty bool) (_ uint64, err error) {
-	defer s.permit.AuditRemoval("queue.delete", name, &err)
-	if err := s.permit.Queue(auth.Configure, name); err != nil {
-		return 0, err
-	}
-	if err := s.Settled(ctx); err != nil {
-		return 0, err
-	}
-	info, d, err := s.findQueue(ctx, name)
-	if err != nil {
-		if AsError(err).Code == fsm.NotFound {
-			return 0, nil
-		}
-		return 0, err
-	}
-	c := fsm.DeleteQueue{Vhost: s.Vhost.Number, Name: name, Number: info.Number, IfEmpty: ifEmpty, Session: ownerOf(s)}
-	if ifUnused {
-		unblock, unused := d.BlockJoins()
-		if !unused {
-			return 0, errorf(fsm.PreconditionFailed,
-				"PRECONDITION_FAILED - queue '%s' in vhost '%s' in use", name, s.Vhost.Name)
-		}
-		defer unblock()
-	}
-	return s.removeReady(ctx, d, func(unacked []fsm.Run) fsm.Command { c.Held = unacked; return c })
-}
-
-// Purge removes the ready messages of a queue and returns their number.
-func (s *Session) Purge(ctx context.Context, name string) (_ uint64, err error) {
-	defer s.permit.AuditRemoval("queue.purge", name, &err)
-	if err := s.permit.Queue(auth.Read, name); err != nil {
-		return 0, err
-	}
-	if err := s.Settled(ctx); err != nil {
-		return 0, err
-	}
-	info, d, err := s.findQueue(ctx, name)
-	if err != nil {
-		return 0, err
-	}
-	if d.IsStream() {
-		return 0, notForStreams("queue.purge", d)
-	}
-	if err := d.Flush(ctx); err != nil {
-		return 0, err
-	}
-	resume := d.ReleaseForPurge()
-	defer resume()
-	return s.removeReady(ctx, d, func(unacked []fsm.Run) fsm.Command { return fsm.Purge{Queue: info.Number, Held: unacked} })
-}
-
-// removeReady applies a command that removes ready messages, and returns how many it removed. The
-// queue's deliveries are suspended meanwhile; see Dispatcher.SubmitFrozen.
-func (s *Session) removeReady(ctx context.Context, d *dispatch.Dispatcher,
-	command func(unacked []fsm.Run) fsm.Command) (uint64, error) {
-	done := make(chan fsm.Result, 1)
-	if err := d.SubmitFrozen(ctx, s.submissions, 4096, command, func(r fsm.Result) { done <- r }); err != nil {
-		return 0, err
-	}
-	select {
-	case r := <-done:
-		return r.Messages, resultError(r)
-	case <-ctx.Done():
-		return 0, ctx.Err()
-	}
 }
 
 // Binding holds the parameters of Bind and Unbind.

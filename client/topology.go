@@ -184,7 +184,7 @@ func (ch *Channel) DeleteExchange(ctx context.Context, name string, ifUnused boo
 
 // DeleteQueue deletes a queue and returns the number of ready messages that it held. It returns
 // [ErrPreconditionFailed] instead if ifUnused is true and the queue has consumers, or if ifEmpty is
-// true and it has ready messages.
+// true and it has messages, even if they are all unacknowledged.
 func (ch *Channel) DeleteQueue(ctx context.Context, name string, ifUnused, ifEmpty bool) (uint64, error) {
 	var ok native.QueueDeleteOK
 	err := ch.change(ctx, &call{response: &ok, conditional: ifUnused || ifEmpty, forget: func(t *topology) {

@@ -38,8 +38,8 @@ var (
 	singleOptions = options{single: true, redundant: []string{"user", "username"}}
 
 	queueFields           = []string{"queue", "type", "durable", "auto_delete", "exclusive", "arguments", "node"}
-	deleteQueueOptions    = options{flags: []string{"if-empty", "if-unused"}, texts: []string{"if-id"}, redundant: queueFields, mode: "delete"}
-	purgeOptions          = options{texts: []string{"if-id"}, redundant: queueFields, mode: "purge"}
+	deleteQueueOptions    = options{flags: []string{"if-empty", "if-unused"}, texts: []string{"if-id", "upto"}, redundant: queueFields, mode: "delete"}
+	purgeOptions          = options{texts: []string{"if-id", "upto"}, redundant: queueFields, mode: "purge"}
 	pauseOptions          = options{single: true, texts: []string{"if-id"}, redundant: singleOptions.redundant}
 	deleteExchangeOptions = options{flags: []string{"if-unused"},
 		redundant: []string{"exchange", "type", "durable", "auto_delete", "internal", "arguments"}}

@@ -31,3 +31,27 @@ func TestIfIDSparesALaterQueueOfTheSameName(t *testing.T) {
 		ch.ExpectGone("q")
 	})
 }
+
+func TestIfEmptyAndUptoKeepMessages(t *testing.T) {
+	observe(t, func(t *testing.T, o observed) {
+		const path = "/api/queues/%2F/q"
+		ch := o.amqp("/").Channel(1)
+		o.backlog(ch, "q", 0, nil)
+		id := o.get("queues/%2F/q").number("id")
+		ch.Fill("q", "held")
+		ch.Get("q", false)
+		o.api.Expect(http.MethodDelete, path+"?if-empty=true", "", 400, "not empty")
+
+		o.get("queues/%2F/q").expect(fmt.Sprintf(`upto="%.0f.1"`, id))
+		ch.Fill("q", "newer")
+		upto := fmt.Sprintf("?upto=%.0f.1", id)
+		for _, route := range []string{path, path + "/contents"} {
+			for _, query := range []string{"?upto=", "?upto=soon", "?upto=0.9", upto + "&upto=1.1"} {
+				o.api.Expect(http.MethodDelete, route+query, "", 400, "such as 12.300")
+			}
+		}
+		o.api.Expect(http.MethodDelete, path+upto, "", 400, "arrived after the preview")
+		o.api.Expect(http.MethodDelete, path+"/contents"+upto, "", 200, `{"removed":0,"spared":1}`)
+		o.get("queues/%2F/q").expect(`messages=2`)
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/warrenmq/warren/broker"
@@ -37,6 +38,9 @@ func (c *call) queueObject(q *broker.QueueRow, node string, w *figureWriter) obj
 		"durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": q.Exclusive, "arguments": fromTable(q.Arguments),
 		"policy": orNull(q.Policy), "operator_policy": orNull(q.OperatorPolicy), "effective_policy_definition": fromTable(q.Definition)}
 	o["id"] = q.Number
+	if c.Broker.FeatureLevel() >= fsm.LevelGuards {
+		o["upto"] = q.Preview()
+	}
 	exclusive, active := c.inspection.SoleConsumers(q)
 	o["exclusive_consumer_tag"], o["single_active_consumer_tag"] = orNull(exclusive), orNull(active)
 	if !w.disabled || w.queueTotals {
@@ -168,8 +172,12 @@ func (c *call) deleteQueue() error {
 		return err
 	}
 	query := c.r.URL.Query()
+	only := broker.DeleteConditions{Unused: queryFlag(query, "if-unused"), Empty: queryFlag(query, "if-empty")}
+	if only.Preview, err = c.preview(); err != nil {
+		return err
+	}
 	return c.withSession(v.Name, func(s *broker.Session) error {
-		if _, err := s.DeleteQueue(c.ctx, q.Name, queryFlag(query, "if-unused"), queryFlag(query, "if-empty")); err != nil {
+		if _, err := s.DeleteQueueIf(c.ctx, q.Name, only); err != nil {
 			return err
 		}
 		return c.done(http.StatusNoContent)
@@ -181,12 +189,32 @@ func (c *call) purge() error {
 	if err != nil {
 		return err
 	}
+	preview, err := c.preview()
+	if err != nil {
+		return err
+	}
 	return c.withSession(v.Name, func(s *broker.Session) error {
-		if _, err := s.Purge(c.ctx, q.Name); err != nil {
+		removed, spared, err := s.PurgePreviewed(c.ctx, q.Name, preview)
+		if err != nil {
 			return err
+		}
+		if preview != "" {
+			return c.ok(object{"removed": removed, "spared": spared})
 		}
 		return c.done(http.StatusNoContent)
 	})
+}
+
+// preview returns the parameter upto, or "" if the request may remove messages of any age.
+func (c *call) preview() (string, error) {
+	switch values := c.r.URL.Query()["upto"]; {
+	case values == nil:
+		return "", nil
+	case len(values) > 1 || values[0] == "":
+		return "", badRequest("upto must be given once, with the field of that name in the queue's listing, such as 12.300")
+	default:
+		return values[0], nil
+	}
 }
 
 // setPaused returns the handler that pauses a queue, or the one that resumes it.
@@ -199,6 +227,9 @@ func setPaused(paused bool) handler {
 		return c.withSession(v.Name, func(s *broker.Session) error {
 			if err := s.SetPaused(c.ctx, q.Name, paused); err != nil {
 				return err
+			}
+			if bounds := q.Bounds(); paused && len(bounds) > 0 {
+				c.warn("even while the queue is paused, " + strings.Join(bounds, ", and "))
 			}
 			return c.done(http.StatusNoContent)
 		})

@@ -375,7 +375,7 @@ func (n *connection) execute(ctx context.Context, c *channel, head native.Head, 
 		}
 		return &native.QueueDeclareOK{Reply: reply, Name: state.Name, Messages: state.Ready, Consumers: state.Consumers}, err
 	case *native.QueueDelete:
-		count, err := s.DeleteQueue(ctx, f.Name, f.IfUnused, f.IfEmpty)
+		count, err := s.DeleteQueueIf(ctx, f.Name, broker.DeleteConditions{Unused: f.IfUnused, Empty: f.IfEmpty})
 		return &native.QueueDeleteOK{Reply: reply, Messages: count}, err
 	case *native.Bind:
 		return nil, s.Bind(ctx, binding(f.Binding))

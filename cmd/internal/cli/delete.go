@@ -43,7 +43,7 @@ func (d *deleteExchange) Run(ctx context.Context, std Streams) error {
 type deleteQueue struct {
 	queueSelection
 	IfUnused bool `help:"Delete the queue only if it has no consumers."`
-	IfEmpty  bool `help:"Delete the queue only if it has no messages."`
+	IfEmpty  bool `help:"Delete the queue only if it has no messages, including unacknowledged ones."`
 }
 
 // Run deletes the queue.

@@ -10,7 +10,7 @@ import (
 )
 
 type linksCommand struct {
-	Release releaseLinks `cmd:"" help:"Start the shovels and federation links that a restore has held. They connect to their original brokers."`
+	Release releaseLinks `cmd:"" help:"Start the shovels and federation links that a restore or recovery has held. They connect to their original brokers."`
 }
 
 type releaseLinks struct{ adminTarget }

@@ -62,7 +62,7 @@ type commands struct {
 	Backup      backupCommand      `cmd:"" group:"data" destructive:"" help:"Back up a running cluster with --to FILE, or verify a backup."`
 	Archive     archiveCommand     `cmd:"" group:"data" destructive:"" help:"Archive a cluster continuously to a directory or S3, or list or verify an archive."`
 	Restore     restoreCommand     `cmd:"" group:"data" destructive:"" help:"Load a backup or any moment of an archive into an empty running cluster, or restore one queue."`
-	Links       linksCommand       `cmd:"" group:"data" destructive:"" help:"Start the shovels and federation links that a restore has held."`
+	Links       linksCommand       `cmd:"" group:"data" destructive:"" help:"Start the shovels and federation links that a restore or recovery has held."`
 	Recover     recoverCommand     `cmd:"" group:"data" destructive:"" help:"Rebuild a cluster from one stopped node's data directory, after a majority of its nodes is lost for good."`
 	Migrate     migrateCommand     `cmd:"" group:"data" destructive:"" help:"Copy the users, queues and other definitions of RabbitMQ or another Warren cluster, and move its messages to this cluster."`
 	Convert     convertConfig      `cmd:"" group:"data" name:"convert-config" help:"Print Warren's settings for a rabbitmq.conf, with what is left out and why."`

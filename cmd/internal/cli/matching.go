@@ -49,12 +49,23 @@ type queueAction struct {
 // matchedQueue is a row of the preview.
 type matchedQueue struct {
 	ID         uint64 // 0 if the leader is older
+	Upto       string // tells the listed messages from later ones; "" below feature level 28
 	Name, Type string
 	Exclusive  bool
 	Consumers  uint64
 	Ready      uint64 `json:"messages_ready"`
 	Unacked    uint64 `json:"messages_unacknowledged"`
 }
+
+// queueOutcome is the result of an action for one queue.
+type queueOutcome struct {
+	err      error
+	warnings []string
+	Spared   uint64 // by a purge
+}
+
+// removes reports whether the action removes messages.
+func (a *queueAction) removes() bool { return a.method == http.MethodDelete }
 
 // exclusion returns why the action would be refused for a queue, or "".
 func (a *queueAction) exclusion(q *matchedQueue) string {
@@ -63,7 +74,7 @@ func (a *queueAction) exclusion(q *matchedQueue) string {
 		return "exclusive to a connection"
 	case q.Type == "stream" && !a.streams:
 		return "streams"
-	case a.ifEmpty && q.Ready > 0:
+	case a.ifEmpty && q.Ready+q.Unacked > 0:
 		return "not empty"
 	case a.ifUnused && q.Consumers > 0:
 		return "in use"
@@ -71,9 +82,13 @@ func (a *queueAction) exclusion(q *matchedQueue) string {
 	return ""
 }
 
-// path returns the request for a queue. It fails if the queue has been declared again meanwhile.
+// path returns the request for a queue. It fails if the queue has been declared again meanwhile, and
+// removes no message that has arrived since.
 func (a *queueAction) path(vhost string, q *matchedQueue) string {
 	query := url.Values{"if-id": {strconv.FormatUint(q.ID, 10)}}
+	if a.removes() && q.Upto != "" {
+		query.Set("upto", q.Upto)
+	}
 	if a.ifEmpty {
 		query.Set("if-empty", "true")
 	}
@@ -99,7 +114,7 @@ func (s *queueSelection) changeMatching(ctx context.Context, std Streams, a queu
 	}
 	// The API's search ignores case by default, and older releases ignore the search.
 	query := url.Values{"search": {"(?-i)" + s.Matching}, "use_regex": {"true"},
-		"columns": {"id,name,type,exclusive,consumers,messages_ready,messages_unacknowledged"}}
+		"columns": {"id,upto,name,type,exclusive,consumers,messages_ready,messages_unacknowledged"}}
 	var queues []matchedQueue
 	err = api.Get(ctx, adminapi.Path("queues", s.Vhost)+"?"+query.Encode(), &queues)
 	if adminapi.Status(err) == http.StatusNotFound {
@@ -116,6 +131,9 @@ func (s *queueSelection) changeMatching(ctx context.Context, std Streams, a queu
 	}
 	if err := a.preview(std, s.Vhost, queues); err != nil {
 		return err
+	}
+	if a.removes() && queues[0].Upto == "" {
+		warn(std.Err, "below feature level 28, messages that arrive after this preview are removed too")
 	}
 	if !s.Yes {
 		if keyboard(std.In) == nil {
@@ -164,8 +182,8 @@ var errNotAttempted = errors.New("not attempted, because the command stopped")
 
 // apply returns the result for each queue. It sends no request twice, since a second purge would
 // remove newer messages. It stops when ctx ends, or when no leader answers within --timeout.
-func (a *queueAction) apply(ctx context.Context, api *adminapi.Client, vhost string, queues []matchedQueue) []error {
-	results := slices.Repeat([]error{errNotAttempted}, len(queues))
+func (a *queueAction) apply(ctx context.Context, api *adminapi.Client, vhost string, queues []matchedQueue) []queueOutcome {
+	results := slices.Repeat([]queueOutcome{{err: errNotAttempted}}, len(queues))
 	var taken atomic.Int64
 	var unreachable atomic.Bool
 	var workers sync.WaitGroup
@@ -176,7 +194,9 @@ func (a *queueAction) apply(ctx context.Context, api *adminapi.Client, vhost str
 				if i >= len(queues) {
 					return
 				}
-				err := api.Change(ctx, a.method, a.path(vhost, &queues[i]), nil, nil)
+				result := &results[i]
+				err := api.WithWarnings(func(text string) { result.warnings = append(result.warnings, text) }).
+					Change(ctx, a.method, a.path(vhost, &queues[i]), nil, result)
 				switch {
 				case err == nil, errors.Is(err, adminapi.ErrMayHaveChanged):
 				case ctx.Err() != nil:
@@ -186,7 +206,7 @@ func (a *queueAction) apply(ctx context.Context, api *adminapi.Client, vhost str
 				case adminapi.Status(err) == http.StatusNotFound:
 					err = errors.New("it no longer exists")
 				}
-				results[i] = err
+				result.err = err
 			}
 		})
 	}
@@ -195,12 +215,18 @@ func (a *queueAction) apply(ctx context.Context, api *adminapi.Client, vhost str
 }
 
 // report names each queue that was not changed for certain, and fails if there is one.
-func (a *queueAction) report(std Streams, queues []matchedQueue, results []error) error {
+func (a *queueAction) report(std Streams, queues []matchedQueue, results []queueOutcome) error {
 	failed := 0
-	for i, err := range results {
-		if err != nil {
+	for i, r := range results {
+		if r.Spared > 0 {
+			r.warnings = append(r.warnings, fmt.Sprintf("kept %d messages that arrived after the preview", r.Spared))
+		}
+		for _, text := range r.warnings {
+			warn(std.Err, "queue "+queues[i].Name+": "+text)
+		}
+		if r.err != nil {
 			failed++
-			_ = printLine(std.Err, "warren: queue %s: %s", queues[i].Name, oneLine(err)) // the status reports it too
+			_ = printLine(std.Err, "warren: queue %s: %s", queues[i].Name, oneLine(r.err)) // the status reports it too
 		}
 	}
 	if failed > 0 {

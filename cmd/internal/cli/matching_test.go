@@ -3,7 +3,10 @@ package cli
 import (
 	"bytes"
 	"strings"
+	"sync"
 	"testing"
+
+	"github.com/warrenmq/warren/client"
 )
 
 func TestMatchingQueuesArePreviewedAndChanged(t *testing.T) {
@@ -76,4 +79,56 @@ func TestMatchingQueuesNeedPermissions(t *testing.T) {
 	t.Setenv("WARREN_PASSWORD", "test12")
 	expectOutput(t, "delete queue --matching q --yes --user ops --http "+node.http, 1, "deleted 1 of 2 queues")
 	expectOutput(t, "purge --matching q --yes --user ops --http "+node.http, 1, "purged 0 of 1 queue;")
+}
+
+func TestMatchingSparesMessagesNewerThanThePreview(t *testing.T) {
+	nodeWithQueue(t)
+	for _, c := range []struct {
+		command, want, left string
+		status              int
+	}{
+		{"purge", "queue q: kept 2 messages that arrived after the preview", "2 ready", 0},
+		{"delete queue", "is kept, because 2 of its messages arrived after the preview", "5 ready", 1},
+	} {
+		warren(t, "old\n", "publish", "", "q")
+		out := previewWriter{then: sync.OnceFunc(func() { warren(t, "1\n2\n", "publish", "", "q") })}
+		status := Main(strings.Fields(c.command+" --matching ^q --yes"), Streams{strings.NewReader(""), &out, &out})
+		if status != c.status || !strings.Contains(out.String(), c.want) {
+			t.Errorf("got status %d and %q, want %d and %q", status, &out.Buffer, c.status, c.want)
+		}
+		expectOutput(t, "explain q", 0, c.left)
+	}
+}
+
+func TestIfEmptyCountsUnacknowledgedMessages(t *testing.T) {
+	node := nodeWithQueue(t)
+	warren(t, "job\n", "publish", "", "q")
+	conn, err := client.Dial(t.Context(), []string{node.native})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close(t.Context())
+	ch, err := conn.Channel(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d, err := ch.Get(t.Context(), "q", false); d == nil {
+		t.Fatalf("got no message: %v", err)
+	}
+	expectOutput(t, "delete queue --matching ^q --if-empty --yes", 0, "skipping the matches that are not empty: 1")
+	expectOutput(t, "delete queue q --if-empty", 1, "not empty")
+}
+
+func TestPauseNamesTheTTLAndTheLengthLimit(t *testing.T) {
+	nodeWithQueue(t)
+	runLines(t, "declare queue bounded --argument x-message-ttl=60000", "set policy short ^bounded max-length=50")
+	const want = "even while the queue is paused, its messages expire after 1m0s (message-ttl), " +
+		"and it drops its oldest messages beyond a length of 50 (max-length)"
+	expectOutput(t, "pause bounded", 0, want)
+	expectOutput(t, "pause --matching . --yes", 0, "queue bounded: "+want)
+	for _, line := range []string{"pause q", "resume bounded"} {
+		if out := expectOutput(t, line, 0, "queue"); strings.Contains(out, "warning") {
+			t.Errorf("%s: got %q", line, out)
+		}
+	}
 }

@@ -37,6 +37,7 @@ func (s *queueSelection) setPaused(ctx context.Context, std Streams, verb, done 
 	if err != nil {
 		return err
 	}
+	api = api.WithWarnings(func(text string) { warn(std.Err, text) })
 	switch err := api.Change(ctx, http.MethodPut, path+"/"+verb, nil, nil); {
 	case err == nil:
 		return printLine(std.Out, "%s queue %s", done, s.Queue)

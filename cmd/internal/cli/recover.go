@@ -152,8 +152,9 @@ func printSurvivor(out io.Writer, dir string, s *server.Survivor) error {
 
 // copyNote is always printed, because a copy cannot be told from the original.
 const copyNote = `
-note: if this directory is a temporary copy, as for a rehearsal, serve it with --no-links and without
---join. Its shovels and federation links would otherwise take messages from other brokers.
+note: a recovered cluster holds its shovels and federation links until you run warren links release.
+If this directory is a temporary copy, as for a rehearsal, leave them held, and serve it without --join.
+Below feature level 28, nothing is held, so serve such a copy with --no-links.
 `
 
 // survivorWarnings returns what matters for the choice between this directory and another.

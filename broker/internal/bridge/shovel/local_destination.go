@@ -190,11 +190,7 @@ func (d *localDestination) publish(ctx context.Context, batch []*message, list [
 			return fmt.Errorf("queue %q: %w", d.to.Queue, err)
 		}
 	}
-	operations := make([]broker.Operation, len(list))
-	for i := range list {
-		operations[i].Publication = list[i]
-	}
-	r, err := d.channel.Commit(ctx, operations)
+	r, err := d.commit(ctx, list)
 	if half := len(batch) / 2; half > 0 && hasCode(err, fsm.PreconditionFailed) { // too many copies
 		if err := d.publish(ctx, batch[:half], list[:half]); err != nil {
 			return err
@@ -215,4 +211,16 @@ func (d *localDestination) publish(ctx context.Context, batch []*message, list [
 		}
 	}
 	return err
+}
+
+// commit publishes in one command, which evicts nothing from a queue that a restore holds.
+func (d *localDestination) commit(ctx context.Context, list []broker.Publication) (fsm.Result, error) {
+	if queue, direct := d.onlyQueue(); direct && d.deferral.machine.EvictsOnlyForClients(d.vhost(), queue) {
+		return d.channel.PublishOrDefer(ctx, list, d.deferral.messages, d.deferral.bytes)
+	}
+	operations := make([]broker.Operation, len(list))
+	for i := range list {
+		operations[i].Publication = list[i]
+	}
+	return d.channel.Commit(ctx, operations)
 }
