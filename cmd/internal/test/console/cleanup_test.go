@@ -30,8 +30,15 @@ func TestOperatorChangesMatchingQueues(t *testing.T) {
 	b.until(`() => document.querySelector('dialog select').length === 2`)
 	b.submit("Cancel")
 
+	c.api("PUT", "policies/%2F/short", `{"pattern":"^tmp.full","definition":{"max-length":50}}`)
+	b.visit("#/queues/%2F/tmp.full")
+	b.click("Pause")
+	b.see("The queue has a length limit of 50")
+	b.submit("Cancel")
+
 	b.visit("#/queues?search=tmp.")
 	b.click("Change matching queues")
+	b.see("still applies to 1 queue", "a length limit of 50")
 	b.submit("Pause 3 queues")
 	expectQueues("state", `[{"state":"running"},{"state":"paused"},{"state":"paused"},{"state":"paused"}]`)
 	b.click("Change matching queues")
@@ -44,8 +51,12 @@ func TestOperatorChangesMatchingQueues(t *testing.T) {
 	b.click("Purge 3 queues")
 	b.see("Type 3 to confirm.")
 	b.fill("Type the number of queues to confirm", "3")
+	c.api("POST", "exchanges/%2F/amq.default/publish",
+		`{"properties":{},"routing_key":"tmp.full","payload":"newer","payload_encoding":"string"}`)
 	b.submit("Purge 3 queues")
-	expectQueues("messages", `[{"messages":1},{"messages":0},{"messages":0},{"messages":0}]`)
+	b.see("Kept 1 newer message.")
+	expectQueues("messages", `[{"messages":1},{"messages":0},{"messages":0},{"messages":1}]`)
+	c.api("DELETE", "queues/%2F/tmp.full/contents", "")
 
 	b.click("Change matching queues")
 	b.choose("Action", "Delete")

@@ -66,11 +66,10 @@ func TestQueueFromDeclareToDelete(t *testing.T) {
 	b.click("Delete")
 	b.see("The name does not match")
 	b.fill("Type the name to confirm", name)
-	must(t, ch.Publish("", name, false, false, amqp.Publishing{}))
-	c.awaitAPI(target, `"messages_ready":1`)
+	b.click("Only if it has no messages") // its only message is unacknowledged
 	b.click("Delete")
 	b.see("not empty")
-	b.click("Only if it has no ready messages")
+	b.click("Only if it has no messages")
 	b.click("Only if it has no consumers")
 	b.click("Delete")
 	b.see("in use")

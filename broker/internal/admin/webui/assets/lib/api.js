@@ -143,5 +143,5 @@ export const post = (target, body, options) => call('POST', target, { ...options
 /** @type {<T = null>(target: string, body?: Json, options?: Options) => Promise<T>} */
 export const put = (target, body, options) => call('PUT', target, { ...options, body });
 
-/** @type {(target: string, options?: Options) => Promise<null>} */
+/** @type {<T = null>(target: string, options?: Options) => Promise<T>} */
 export const del = (target, options) => call('DELETE', target, options);

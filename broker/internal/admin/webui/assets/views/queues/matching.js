@@ -2,33 +2,22 @@
 // reads them once, and changes no others.
 
 /** @import { Page } from '../../lib/page.js' */
-/** @import { Column } from '../../lib/types.js' */
-import { ApiError, get, isTemporary, request } from '../../lib/api.js';
+/** @import { Failure, Match } from './matching-tables.js' */
+import { ApiError, del, get, isTemporary, request } from '../../lib/api.js';
 import { h, replace, update } from '../../lib/dom.js';
-import { count, errorText, plural, visibleEnds } from '../../lib/format.js';
+import { count, errorText, plural } from '../../lib/format.js';
 import { path } from '../../lib/url.js';
 import { formDialog } from '../../ui/dialog.js';
 import { checkField, selectField, textField } from '../../ui/fields.js';
 import { button, facts, notice } from '../../ui/layout.js';
-import { table } from '../../ui/table.js';
 import { toast } from '../../ui/toast.js';
 import { progressReport } from '../messages/move-report.js';
-import { visible } from '../messages/visible.js';
+import { FAILURES, PAUSE_PREVIEW, PREVIEW, scrollingTable } from './matching-tables.js';
+import { bounds } from './pause.js';
 
-/**
- * @typedef {object} Match
- * @property {number} [id] absent if the leader is older
- * @property {string} vhost
- * @property {string} name
- * @property {string} type
- * @property {boolean} exclusive
- * @property {number} messages_ready
- * @property {number} messages_unacknowledged
- * @property {number} consumers
- */
-/** @typedef {{queue: Match, problem: string}} Failure */
-
-const COLUMNS = 'id,vhost,name,type,exclusive,messages_ready,messages_unacknowledged,consumers';
+const COLUMNS =
+  'id,upto,vhost,name,type,exclusive,messages_ready,messages_unacknowledged,consumers,' +
+  'arguments,effective_policy_definition';
 const PREVIEW_ROWS = 500;
 /** Leaves some of the browser's six connections for the rest of the page. */
 const CONCURRENCY = 4;
@@ -50,8 +39,7 @@ const ACTIONS = {
     done: 'Purged',
     method: 'DELETE',
     suffix: '/contents',
-    effect:
-      'This permanently removes their ready messages, and any that arrive before you confirm.',
+    effect: 'This permanently removes their ready messages.',
   },
   Delete: {
     done: 'Deleted',
@@ -62,31 +50,11 @@ const ACTIONS = {
 };
 /** @typedef {keyof typeof ACTIONS} Verb */
 
-/** @param {Match} queue */
-const nameOf = ({ vhost, name }) => [
-  visible(visibleEnds(name)),
-  vhost !== '/' && h('small', { class: 'muted' }, ' in ', visible(vhost)),
-];
-
-/** @type {Column<Match>[]} */
-const PREVIEW = [
-  { label: 'Queue', cell: nameOf },
-  { label: 'Ready', numeric: true, cell: (q) => count(q.messages_ready) },
-  { label: 'Consumers', numeric: true, cell: (q) => count(q.consumers) },
-];
-
-/** @type {Column<Failure>[]} */
-const FAILURES = [
-  { label: 'Queue', cell: ({ queue }) => nameOf(queue) },
-  { label: 'Problem', cell: ({ problem }) => visible(problem) },
-];
-
-/** @type {<T>(label: string, columns: Column<T>[], rows: T[]) => HTMLElement} */
-const scrollingTable = (label, columns, rows) =>
-  h('div', { class: 'matches', tabindex: 0 }, table({ label, columns, rows }));
-
 /** @type {(queues: Match[], field: 'messages_ready' | 'messages_unacknowledged' | 'consumers') => number} */
 const sum = (queues, field) => queues.reduce((total, queue) => total + queue[field], 0);
+
+/** @param {Match} queue */
+const isEmpty = (queue) => queue.messages_ready + queue.messages_unacknowledged === 0;
 
 /** @param {Page} page */
 export const matchingButton = (page) => button('Change matching queues', () => preview(page));
@@ -130,6 +98,8 @@ class MatchingDialog {
   /** How many of them have had their request, and how many of those have succeeded. */
   #sent = 0;
   #changed = 0;
+  /** The messages that purges have kept, because they arrived after the preview. */
+  #spared = 0;
   /** @type {Failure[]} */
   #failures = [];
 
@@ -149,8 +119,8 @@ class MatchingDialog {
       { hint: searched ? undefined : 'To purge or delete queues, first search for them.' },
     );
     // As for one queue, the conditions that hold now are preselected.
-    this.#ifEmpty = checkField('Only those without ready messages', {
-      value: sum(matches, 'messages_ready') === 0,
+    this.#ifEmpty = checkField('Only those without messages', {
+      value: matches.every(isEmpty),
     });
     this.#ifUnused = checkField('Only those without consumers', {
       value: sum(matches, 'consumers') === 0,
@@ -183,7 +153,7 @@ class MatchingDialog {
     const conditions = this.#conditions();
     if (queue.exclusive) return 'exclusive to a connection';
     if (queue.type === 'stream' && this.#verb.value() !== 'Delete') return 'streams';
-    if (conditions['if-empty'] && queue.messages_ready > 0) return 'not empty';
+    if (conditions['if-empty'] && !isEmpty(queue)) return 'not empty';
     return conditions['if-unused'] && queue.consumers > 0 ? 'in use' : undefined;
   }
 
@@ -197,8 +167,14 @@ class MatchingDialog {
     this.#ifEmpty.element.hidden = this.#ifUnused.element.hidden = verb !== 'Delete';
     this.#typed.element.hidden = method !== 'DELETE';
     this.#typed.control.value = '';
+    const bounded = verb === 'Pause' ? queues.filter(bounds).length : 0;
+    const newer = this.#matches[0].upto
+      ? `Messages that arrive after this preview are kept${verb === 'Delete' ? ', with their queue' : ''}.`
+      : 'Below feature level 28, messages that arrive after this preview are removed too.';
     replace(this.#preview, [
-      h('p', {}, effect),
+      h('p', {}, effect, method === 'DELETE' && ` ${newer}`),
+      bounded > 0 &&
+        notice('warning', `A TTL or a length limit still applies to ${plural(bounded, 'queue')}.`),
       facts([
         ['Queues', count(queues.length)],
         ['Ready messages', count(sum(queues, 'messages_ready'))],
@@ -206,7 +182,12 @@ class MatchingDialog {
         ['Consumers', count(sum(queues, 'consumers'))],
         ['Skipped', skipped > 0 && `${count(skipped)} (${[...reasons].join(', ')})`],
       ]),
-      queues.length > 0 && scrollingTable('Queues', PREVIEW, queues.slice(0, PREVIEW_ROWS)),
+      queues.length > 0 &&
+        scrollingTable(
+          'Queues',
+          bounded > 0 ? PAUSE_PREVIEW : PREVIEW,
+          queues.slice(0, PREVIEW_ROWS),
+        ),
       queues.length > PREVIEW_ROWS &&
         h('p', { class: 'muted' }, `The table shows the first ${PREVIEW_ROWS}.`),
     ]);
@@ -237,8 +218,9 @@ class MatchingDialog {
     await Promise.all(Array.from({ length: CONCURRENCY }, work));
     this.#page.refresh();
     const { done } = ACTIONS[this.#verb.value()];
-    if (this.#changed === total) return `${done} ${plural(total, 'queue')}.`;
-    this.#showFailures(`${done} ${count(this.#changed)} of ${plural(total, 'queue')}.`);
+    const kept = this.#spared > 0 ? ` Kept ${plural(this.#spared, 'newer message')}.` : '';
+    if (this.#changed === total) return `${done} ${plural(total, 'queue')}.${kept}`;
+    this.#showFailures(`${done} ${count(this.#changed)} of ${plural(total, 'queue')}.${kept}`);
     return /** @type {const} */ (false);
   }
 
@@ -250,9 +232,13 @@ class MatchingDialog {
   async #change(queue) {
     const { method, suffix } = ACTIONS[this.#verb.value()];
     try {
-      await request(method, path`api/queues/${queue.vhost}/${queue.name}` + suffix, {
-        query: { ...this.#conditions(), 'if-id': queue.id },
-      });
+      const target = path`api/queues/${queue.vhost}/${queue.name}` + suffix;
+      const query = { ...this.#conditions(), 'if-id': queue.id };
+      if (method === 'DELETE') {
+        /** @type {{spared: number} | null} */
+        const result = await del(target, { query: { ...query, upto: queue.upto } });
+        this.#spared += result?.spared ?? 0;
+      } else await request(method, target, { query });
       this.#changed++;
       return true;
     } catch (error) {

@@ -45,7 +45,7 @@ export default async function queueView(page) {
       async (signal) => {
         const loaded = await load(vhost, name, signal);
         redrive.hidden = !loaded.queue.holds_dead_letters;
-        pausing.show(loaded.queue.state);
+        pausing.show(loaded.queue);
         const range = chosenRange(page, RANGES);
         const history = await loadQueueHistory(loaded.queue, range, signal);
         const cursors = loaded.queue.stream ? await loadCursors(page, signal) : [];

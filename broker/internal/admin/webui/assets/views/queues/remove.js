@@ -75,10 +75,7 @@ export async function deleteDialog(page, vhost, name, noun) {
   if (!counts) return;
   const { messages_ready: ready, messages_unacknowledged: unacked, consumers } = counts;
   const messages = ready + unacked + counts.messages_dlx;
-  const ifEmpty = checkField(
-    `Only if it has no ${noun === 'queue' ? 'ready messages' : 'messages'}`,
-    { value: ready === 0 },
-  );
+  const ifEmpty = checkField('Only if it has no messages', { value: messages === 0 });
   const ifUnused = checkField('Only if it has no consumers', { value: consumers === 0 });
   confirmDialog({
     title: `Delete ${noun} ${name}?`,
@@ -91,6 +88,7 @@ export async function deleteDialog(page, vhost, name, noun) {
         `This permanently deletes the ${noun}, its ${noun === 'stream' ? 'cursors, its ' : ''}bindings and `,
         h('strong', {}, plural(messages, 'message')),
         consumers > 0 ? `, and cancels ${plural(consumers, 'consumer')}.` : '.',
+        messages > 0 && ' Messages that arrive before you confirm are deleted too.',
       ),
       ifEmpty.element,
       ifUnused.element,
