@@ -23,7 +23,7 @@ const maxOtherDeliveries = 1024
 func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
 	offline := q.Consumers == 0 && strings.HasPrefix(q.Name, topic.QueuePrefix)
 	l := i.leadership
-	if q.Messages == 0 && s.Usage.Dying.Messages == 0 && !q.Stream() {
+	if q.Messages == 0 && s.Usage.Dying.Messages == 0 && q.Scheduled == 0 && !q.Stream() {
 		if offline {
 			return drain.Report{State: drain.Offline}
 		}
@@ -31,7 +31,7 @@ func (i *Inspection) Drain(q *QueueRow, s *QueueStatistics) drain.Report {
 	}
 	f := drain.Facts{Traffic: s.Traffic, DeadLetters: l.sweeper.Retained(q.Number), Now: time.Now(),
 		DeadLetterAt: i.localTime(s.Usage.DeadLetterAt), HadConsumer: q.HadConsumer, Offline: offline,
-		Paused: q.Paused}
+		Paused: q.Paused, Scheduled: q.Scheduled}
 	f.DeadLetters.Messages = min(f.DeadLetters.Messages, s.Usage.Dying.Messages)
 	if d := l.existingDispatcher(q.Number); d != nil {
 		f.Obstacles = d.Obstacles()

@@ -155,6 +155,7 @@ func (b *Broker) newDispatchEnv(l *leadership) *dispatch.Env {
 		Ended:            l.context.Done(),
 		LeaseValid:       b.node.LeaseValid,
 		Go:               l.start,
+		Schedule:         func(queue uint64, runs []fsm.Run) int { return l.sweeper.ScheduleEarly(l.context, queue, runs) },
 		ReportCorruption: b.repairer.ReportCorruption,
 		Unrepairable:     b.repairer.Unrepairable,
 	}

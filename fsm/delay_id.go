@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
@@ -78,12 +79,13 @@ func (s *state) discardCopies(copies []delayid.Place, reason string) {
 }
 
 // DelayIDLimit returns the command that gives IDs a quarter of a memory budget in bytes, and whether
-// the state needs it.
-func (m *Machine) DelayIDLimit(budget int64) (c LimitDelayIDs, needed bool) {
+// the state needs it. A budget of 0 sets no limit.
+func (m *Machine) DelayIDLimit(budget uint64) (c LimitDelayIDs, needed bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	c.Max = uint32(min(max(budget/4/delayid.EntryBytes, 1), delayid.Max))
-	return c, budget > 0 && int(c.Max) != stateOf(m).delayIDs.Capacity()
+	s := stateOf(m)
+	c.Max = uint32(min(budget/4/delayid.EntryBytes, delayid.Max))
+	return c, s.featureLevel >= feature.ScheduledJobs && int(cmp.Or(c.Max, delayid.Max)) != s.delayIDs.Capacity()
 }
 
 // restoreDelayIDs adds the IDs to a state that has its queues, possibly without messages.

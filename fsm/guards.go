@@ -1,8 +1,10 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
@@ -15,12 +17,17 @@ import (
 // LevelGuards is the feature level of Previewed.
 const LevelGuards = feature.Guards
 
-// hiddenQueues returns the queues that hold further messages for q, and are deleted with it.
+// hiddenQueues returns the queues that hold further messages for q, and are deleted with it, in no
+// order.
 func (q *queue) hiddenQueues() []*queue {
-	if q.deferral == nil {
-		return nil
+	var hidden []*queue
+	if q.deferral != nil {
+		hidden = append(hidden, q.deferral)
 	}
-	return []*queue{q.deferral}
+	for _, part := range q.scheduled.all() {
+		hidden = append(hidden, part)
+	}
+	return hidden
 }
 
 // hasMessages reports whether deleting q would remove a message.
@@ -49,7 +56,9 @@ func (q *queue) hiddenEnds() (ends command.Preview) {
 
 // Preview returns the text with which LimitToPreview tells the messages that q counts from later ones.
 func (q *QueueInfo) Preview() string {
-	return append(command.Preview{{Queue: q.Number, Last: q.Next - 1}}, q.hiddenEnds...).String()
+	p := append(command.Preview{{Queue: q.Number, Last: q.Next - 1}}, q.hiddenEnds...)
+	slices.SortFunc(p, func(a, b command.QueueEnd) int { return cmp.Compare(a.Queue, b.Queue) })
+	return p.String()
 }
 
 // LimitToPreview returns a function that wraps a DeleteQueue or a Purge in a Previewed. ok is false
@@ -81,9 +90,15 @@ func (s *state) purgePreviewed(c *Purge, p command.Preview) Result {
 		return deletedQueue(c.Queue)
 	}
 	r := s.applyPurge(&Purge{Queue: c.Queue, Held: msgstore.NormalizeRuns(append(q.newerRuns(p), c.Held...))})
-	if r.Code == OK {
-		r.Routed = uint32(min(q.countNewer(p), math.MaxUint32))
+	if r.Code != OK {
+		return r
 	}
+	for _, part := range sortedQueues(q.scheduled.all()) {
+		if last := min(p.Last(part.number), part.messages.Last()); last > 0 {
+			r.Messages += s.applyDeleteMessages(&DeleteMessages{Queue: part.number, Runs: []Run{{From: 1, To: last}}}).Messages
+		}
+	}
+	r.Routed = uint32(min(q.countNewer(p), math.MaxUint32))
 	return r
 }
 

@@ -20,6 +20,15 @@ func (m *Machine) Applied() (index, term uint64) {
 	return stateOf(m).index, stateOf(m).term
 }
 
+// MessageIndex returns a number that only later messages exceed in the first half of their Message.ID.
+//
+//go:noinline
+func (m *Machine) MessageIndex() uint64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return stateOf(m).messageID(0)[0]
+}
+
 // Clock returns the replicated time as of the last applied entry, in Unix ms.
 func (m *Machine) Clock() int64 {
 	m.mu.RLock()

@@ -216,6 +216,13 @@ func (m *Machine) DelayedBy(number uint64, exchange string) uint64 {
 	})
 }
 
+// ScheduledThrough returns the part of DelayedBy that queues keep, and that outlives the exchange.
+//
+//go:noinline
+func (m *Machine) ScheduledThrough(number uint64, exchange string) uint64 {
+	return readVhost(m, number, func(v *vhost) uint64 { return v.scheduled[exchange].total() })
+}
+
 // VisitOverLength is like VisitQueues for the queues that hold more messages than their length
 // limit, which applies only to ready ones.
 func (m *Machine) VisitOverLength(number uint64, visit func(QueueInfo)) {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"iter"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -243,7 +244,10 @@ func (s *state) applyPurge(c *Purge) Result {
 	s.steps.emptying(q, kept, false)
 	n := q.messages.RemoveExcept(kept)
 	s.counters.discarded += n
-	return Result{Messages: n + s.discardScheduled(q)}
+	if last := len(c.Held) - 1; last < 0 || c.Held[last].To < math.MaxInt64 {
+		n += s.discardScheduled(q)
+	}
+	return Result{Messages: n}
 }
 
 func (s *state) applyMark(c *Mark) Result {

@@ -155,6 +155,8 @@ func scheduleQueueSize(arguments []byte) footprint.Size { return footprint.Queue
 type ScheduleQueue struct {
 	Number uint64
 	Target string // the queue to which the messages belong
+	// Admitted says that they were queued, moved or restored. Their exchange may never have routed them.
+	Admitted bool
 }
 
 // ScheduleQueues returns, in ascending order of number, those that hold the scheduled messages of a queue.
@@ -184,7 +186,7 @@ func listScheduleQueues(m *Machine, find func(*state) *scheduleSet) (list []Sche
 	queues := slices.Collect(maps.Values(find(stateOf(m)).all()))
 	m.mu.RUnlock()
 	for _, q := range queues { // these fields are immutable
-		list = append(list, ScheduleQueue{Number: q.number, Target: q.target.name})
+		list = append(list, ScheduleQueue{Number: q.number, Target: q.target.name, Admitted: q.scheduleKey.admitted})
 	}
 	slices.SortFunc(list, func(a, b ScheduleQueue) int { return cmp.Compare(a.Number, b.Number) })
 	return list

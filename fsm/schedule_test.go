@@ -313,3 +313,23 @@ func TestBackupKeepsScheduledJobs(t *testing.T) {
 	target.releaseDue(1000)
 	w.is("queued", target.bodies(q.Number), "earlier 1")
 }
+
+func TestPreviewCoversOnlyEarlierJobs(t *testing.T) {
+	w := newTarget(t)
+	q := w.jobQueue("q", nil)
+	w.do(w.job("", "q", "listed"))
+	info, _ := w.QueueByNumber(q)
+	limit, _ := LimitToPreview(q, info.Preview())
+	w.do(w.job("", "q", "newer"), w.job("amq.fanout", "", "elsewhere"))
+	w.wantRefusal(w.one(limit(DeleteQueue{Vhost: 1, Name: "q"})), "2 of its messages arrived after the preview")
+	w.is("purged", w.one(limit(Purge{Queue: q})), Result{Messages: 1, Routed: 2})
+	w.is("scheduled", w.scheduledBodies(q), "newer elsewhere")
+}
+
+func TestOverdueJobsEvictNothingDuringTheHold(t *testing.T) {
+	w := newTarget(t)
+	q := w.jobQueue("q", encodeTable("x-max-length", int32(1)))
+	w.do(withHeaders("", "q", "ready"), w.job("", "q", "scheduled"), scheduled("a", "delayed"), RecordRecovery{ID: "r"})
+	w.releaseDue(101)
+	w.is("queued", w.bodies(q), "ready delayed scheduled")
+}

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,8 +17,8 @@ type Previewed struct {
 	Command Command
 }
 
-// Preview says how far a queue, and the hidden queues that hold messages for it, had got. All
-// messages of a queue that is not listed are newer.
+// Preview says how far a queue, and the hidden queues that hold messages for it, had got, in
+// ascending order of number. All messages of a queue that is not listed are newer.
 type Preview []QueueEnd
 
 // QueueEnd is the last sequence that a queue had assigned.
@@ -24,12 +26,11 @@ type QueueEnd struct{ Queue, Last uint64 }
 
 // Last returns the last sequence of a queue that the preview covers, or 0.
 func (p Preview) Last(queue uint64) uint64 {
-	for _, end := range p {
-		if end.Queue == queue {
-			return end.Last
-		}
+	at, found := slices.BinarySearchFunc(p, queue, func(end QueueEnd, queue uint64) int { return cmp.Compare(end.Queue, queue) })
+	if !found {
+		return 0
 	}
-	return 0
+	return p[at].Last
 }
 
 // String returns the text that clients pass back unchanged, such as 12.300-15.2.

@@ -4,6 +4,8 @@ import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
 // Purge removes all messages of a queue except those that are reserved for delivery, await
 // dead-lettering, or are listed in Held as unacknowledged. Result.Messages is the number removed.
+//
+// It also removes the scheduled messages, unless Held ends with math.MaxInt64 to spare newer ones.
 type Purge struct {
 	Queue uint64
 	Held  []Run

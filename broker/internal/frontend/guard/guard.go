@@ -71,6 +71,11 @@ func Execute(ctx context.Context, s *broker.Session, level uint16, g *native.Gua
 	if !same {
 		keepFrom = 1
 	}
+	if t := request.FrameType(); same && (t == native.TypePurge || t == native.TypeQueueDelete) {
+		if q, _ := m.QueueByNumber(g.Version); q.Scheduled > 0 { // the observation does not cover them
+			return nil, changed("the queue may have received scheduled messages")
+		}
+	}
 	switch f := request.(type) {
 	case *native.Purge:
 	case *native.Move:

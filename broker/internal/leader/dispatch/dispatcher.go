@@ -35,6 +35,9 @@ type Env struct {
 	// Go runs a function on a goroutine that the leadership waits for. It may be called with any
 	// locks.
 	Go func(func())
+	// Schedule applies an fsm.Schedule for the messages in some runs of a queue, and returns how many
+	// claimed ones have left it. It returns when none is in flight, or the leadership has ended.
+	Schedule func(queue uint64, runs []fsm.Run) (claimed int)
 	// ReportCorruption is called when a queue cannot be read. It must not block.
 	ReportCorruption func()
 	Unrepairable     Unrepairable
@@ -111,6 +114,7 @@ type Dispatcher struct {
 	zeroTTLMark uint64 // messages with a TTL of zero up to this sequence are expired
 	ttlVersion  uint64 // Machine.LifetimesVersion when the buffered messages were read
 	skipped     skippedExpired
+	early       earlyMessages
 
 	draining   map[*Consumer]struct{} // see Consumer.Drain
 	drainWaits bool                   // one of them waits for a verification of the leadership
@@ -157,6 +161,7 @@ func New(env *Env, q fsm.QueueInfo) *Dispatcher {
 		rules := env.Machine.DeliveryRules(q.Number)
 		d.paused.Store(rules.Paused)
 		d.setRules(rules)
+		d.early.possible = env.Machine.Schedules(q.Number)
 	}
 	d.unacked.total = env.unacked.join(q.Vhost)
 	return d

@@ -8,6 +8,7 @@
 // message priorities, message groups, TTLs and retry delays are all handled here.
 // A consumer may have LinkCredit instead of a prefetch count. The queue's fsm.DeliveryRules may pause
 // or limit all deliveries (deliveryLimits), and make the keys of its messages take turns (fairKeys).
+// A message that is read before its due time is scheduled instead of delivered (earlyMessages).
 //
 // Deliveries are not written to the log. Two kinds of commands make that safe. A delivery mark
 // (rule 11) covers messages before they are delivered, so that a new leader flags them

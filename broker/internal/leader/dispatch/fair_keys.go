@@ -47,6 +47,7 @@ func (d *Dispatcher) restartReading(by string) {
 		d.levels = &levelReaders{}
 	}
 	d.deferred, d.skipped, d.corrupt = nil, skippedExpired{}, skippedCorrupt{}
+	d.early.restart()
 	d.index.Resize(0)
 	unacked := d.unacked.runs(&runSet{})
 	if len(unacked) > 0 { // the readers pass them like adopted messages
@@ -167,11 +168,17 @@ func (d *Dispatcher) takeFair() (m fsm.Message, ok bool) {
 			continue
 		}
 		m, live, err := d.readTurn(sequence)
+		var early, wait bool
+		if live && err == nil {
+			early, wait = d.passIfEarly(&m)
+		}
 		switch {
 		case err != nil:
 			d.readFailed(err)
 			return m, false
-		case !live || d.skipIfUntimely(&m):
+		case wait:
+			return m, false
+		case !live || early || d.skipIfUntimely(&m):
 			f.ahead.remove(sequence)
 			f.Skip(d.age())
 		case d.mustWaitForMark(&m, false):

@@ -57,7 +57,7 @@ func (d *Dispatcher) Get(ctx context.Context, w *Window, full func() bool,
 			return GetResult{Found: true, Sequence: m.Sequence}, nil
 		}
 		d.env.Outgoing.Release(reserved)
-		retry = retry || d.marks.waiting || d.frozen > 0
+		retry = retry || d.marks.waiting || d.frozen > 0 || d.early.full
 		readErr, unfinished := d.readErr, d.unfinished && d.allowed(0) > 0
 		d.mu.Unlock()
 		if d.env.superseded() { // the queue may not be empty

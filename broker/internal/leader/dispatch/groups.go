@@ -100,7 +100,7 @@ func (gs *groups) next(canTake func(holder) bool) (g *group, m fsm.Message) {
 		return nil, m
 	}
 	gs.setAsideRequeued()
-	for steps, bytes := 0, 0; d.readErr == nil && !d.marks.waiting; steps++ {
+	for steps, bytes := 0, 0; d.readErr == nil && !d.marks.waiting && !d.early.full; steps++ {
 		if steps == scanCount || bytes > ReadAheadBytes {
 			d.unfinished = true
 			break
@@ -184,13 +184,20 @@ func (gs *groups) setAside(g *group, sequence uint64) {
 }
 
 // takeAside reads a group's first waiting message into m. ok is false if the message is gone,
-// expired, unreadable or not marked yet.
+// expired, early, unreadable or not marked yet.
 func (gs *groups) takeAside(g *group, m *fsm.Message) (ok bool) {
 	d := gs.dispatcher
 	read, live, err := d.reread(g.aside.First())
 	if err != nil {
 		d.readFailed(err)
 		return false
+	}
+	if live {
+		early, wait := d.passIfEarly(&read)
+		if wait {
+			return false
+		}
+		live = !early
 	}
 	if live && !d.isMarked(&read) && !d.isExpired(&read, true) {
 		d.markNow(read.Sequence)

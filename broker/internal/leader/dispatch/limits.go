@@ -21,6 +21,7 @@ const (
 	// beyond that also marks the messages between them.
 	maxScatteredMarks = 2048
 	releaseStep       = 4096 // claims that one command releases
+	maxEarly          = 1024 // early messages that wait to be scheduled
 	scanCount         = 1024 // messages that one batch lists by key or group without delivering them
 	knownKeysCount    = 16   // earlier deliveries whose keys are read together
 

@@ -125,6 +125,7 @@ const (
 	readEmpty                // there is no message
 	readWait                 // the first message cannot be delivered yet
 	readUnclaimed            // the first message needs a claim
+	readEarly                // the first message was passed, because it is early
 )
 
 // front takes the first live message of the highest priority level that has one. With claimedOnly,
@@ -172,6 +173,14 @@ func (r *reader) reset() {
 
 // frontOf takes the first live message of one priority level. The caller holds mu.
 func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Message, status readStatus) {
+	for status = readEarly; status == readEarly; {
+		m, status = d.takeFront(r, code, claimedOnly)
+	}
+	return m, status
+}
+
+// takeFront is frontOf, but also takes an early message.
+func (d *Dispatcher) takeFront(r *reader, code uint8, claimedOnly bool) (m fsm.Message, status readStatus) {
 	for len(r.requeued) > 0 && (len(r.ahead) == 0 || r.requeued[0] < r.ahead[0].Sequence) {
 		sequence := bySequence.Pop(&r.requeued)
 		m, live, err := d.reread(sequence)
@@ -180,17 +189,14 @@ func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Mes
 			d.readFailed(err)
 			return m, readWait
 		}
-		if live && d.mustWaitForMark(&m, claimedOnly) {
+		if !live {
+			continue
+		}
+		status = d.checkNext(&m, claimedOnly)
+		if status == readWait || status == readUnclaimed {
 			bySequence.Push(&r.requeued, sequence)
-			return m, readWait
 		}
-		if live && claimedOnly && d.needsClaim(&m) {
-			bySequence.Push(&r.requeued, sequence)
-			return m, readUnclaimed
-		}
-		if live {
-			return m, readOK
-		}
+		return m, status
 	}
 	for len(r.ahead) == 0 {
 		from := r.cursor
@@ -221,23 +227,35 @@ func (d *Dispatcher) frontOf(r *reader, code uint8, claimedOnly bool) (m fsm.Mes
 		}
 	}
 	m = r.ahead[0]
-	if d.mustWaitForMark(&m, claimedOnly) {
+	status = d.checkNext(&m, claimedOnly)
+	if status == readWait || status == readUnclaimed {
 		r.unloadLarge()
-		return m, readWait
-	}
-	if claimedOnly && d.needsClaim(&m) {
-		r.unloadLarge()
-		return m, readUnclaimed
+		return m, status
 	}
 	if r.unloaded > 0 {
 		r.dropReadAhead()
-		return d.frontOf(r, code, claimedOnly)
+		return d.takeFront(r, code, claimedOnly)
 	}
 	r.ahead[0] = fsm.Message{}
 	if r.ahead = r.ahead[1:]; len(r.ahead) == 0 {
 		r.releaseBuffer()
 	}
-	return m, readOK
+	return m, status
+}
+
+// checkNext decides about the next message of a reader. The caller holds mu.
+func (d *Dispatcher) checkNext(m *fsm.Message, claimedOnly bool) readStatus {
+	switch early, wait := d.passIfEarly(m); {
+	case wait:
+		return readWait
+	case early:
+		return readEarly
+	case d.mustWaitForMark(m, claimedOnly):
+		return readWait
+	case claimedOnly && d.needsClaim(m):
+		return readUnclaimed
+	}
+	return readOK
 }
 
 // unloadLarge drops the content of a large first message that has to wait, because its memory is

@@ -26,7 +26,9 @@ func (d *Dispatcher) age() time.Duration { return time.Since(d.env.Began) }
 func (d *Dispatcher) UpdateRules() {
 	rules := d.env.Machine.DeliveryRules(d.queue.Number)
 	d.paused.Store(rules.Paused)
+	schedules := d.env.Machine.Schedules(d.queue.Number)
 	d.mu.Do(func() {
+		d.early.possible = schedules
 		if d.closed || d.limits == nil && rules == (fsm.DeliveryRules{}) {
 			return
 		}

@@ -25,6 +25,7 @@ type Facts struct {
 	DeadLetterAt time.Time // when its TTL dead-letters the oldest ready message; zero if never
 	HadConsumer  bool
 	Paused       bool
+	Scheduled    uint64
 	Offline      bool // see the State of that name
 }
 
@@ -73,6 +74,9 @@ func Diagnose(f *Facts) (r Report) {
 		r.OldestUnacked = max(r.OldestUnacked, c.Oldest)
 	}
 	r.State = d.state()
+	if r.State == Empty && f.Scheduled > 0 {
+		r.State = Waiting
+	}
 	return r
 }
 

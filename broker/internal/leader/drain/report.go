@@ -23,7 +23,7 @@ type State string
 const (
 	Empty         State = "empty"
 	Draining      State = "draining"       // nothing holds messages back
-	Waiting       State = "waiting"        // only retry delays, TTLs, a pause or limits on deliveries do
+	Waiting       State = "waiting"        // only due times, retry delays, TTLs, a pause or limits on deliveries do
 	Offline       State = "client_offline" // the queue belongs to MQTT clients, none of which is connected
 	Busy          State = "busy"           // messages wait for consumers, none of which is stuck
 	PartlyStalled State = "partly_stalled" // some messages are stuck while others are processed

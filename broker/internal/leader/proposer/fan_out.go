@@ -44,7 +44,7 @@ func fanOutOf(s *Submission, c *fsm.Cost) fanOut {
 		if c.Work > 0 {
 			return oneCopy
 		}
-	case *fsm.Move:
+	case *fsm.Move, *fsm.Schedule:
 		return oneCopy
 	}
 	if s.isPublish() {

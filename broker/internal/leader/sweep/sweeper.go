@@ -87,6 +87,7 @@ type Sweeper struct {
 	slow map[uint64]*release
 	// corruptDue holds the skipped delayed messages, by queue and sequence. Only releaseDelayed uses it.
 	corruptDue map[uint64]map[uint64]bool
+	earlyTurns vhostTurns
 
 	mqtt         *schedule // lists vhosts
 	mqttBusy     sync.Map  // the vhosts with a step in flight

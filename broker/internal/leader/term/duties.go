@@ -67,6 +67,9 @@ func (d *Duties) DropAbandoned() {
 // level allows it. It is called periodically, so a failure needs no handling.
 func (d *Duties) ScaleLimits(ctx context.Context) {
 	node, budget := d.SmallestBudget()
+	if ids, needed := d.Machine.DelayIDLimit(budget); needed {
+		_, _ = d.System.Call(ctx, ids)
+	}
 	c := fsm.ScaleLimits{Percent: fairshare.ScalePercent(budget)}
 	if c.Percent == d.Machine.LimitScale() || d.Machine.CheckFeatureLevel(c).Code != fsm.OK {
 		return
