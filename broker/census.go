@@ -68,7 +68,8 @@ func (i *Inspection) censusQueues(yield func(*census.Queue) bool) {
 		for info := range listing.All(i.machine.ListQueues(vhost.Number, nil)) {
 			row := l.queueRow(info)
 			q = census.Queue{Number: row.Number, Vhost: row.Vhost, Name: row.Name, Consumers: row.Consumers,
-				Bytes: row.MessageBytes, FirstLive: row.FirstLive, Paused: row.Paused, Stream: l.queues.Stream(row.Number)}
+				Bytes: row.MessageBytes, FirstLive: row.FirstLive, Paused: row.Paused, Scheduled: row.Scheduled,
+				Stream: l.queues.Stream(row.Number)}
 			if row.Consumers == 0 && row.Held == 0 { // the capacity is 0, so no history is needed
 				q.Traffic, q.Usage = row.values(l.existingDispatcher(q.Number)), i.machine.QueueUsage(q.Number, nil)
 			} else {

@@ -16,6 +16,14 @@ func (s *Session) Enqueue(ctx context.Context, queue string, messages []Publicat
 	return s.enqueue(ctx, queue, messages, func(c *fsm.Enqueue) fsm.Command { return c })
 }
 
+// EnqueueScheduled is like Enqueue, but the messages stay scheduled until their due times, in Unix ms.
+func (s *Session) EnqueueScheduled(ctx context.Context, queue string, messages []Publication, due []int64) (int, error) {
+	if len(due) != len(messages) {
+		return 0, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - each message needs one due time")
+	}
+	return s.enqueue(ctx, queue, messages, func(c *fsm.Enqueue) fsm.Command { return &fsm.EnqueueScheduled{Enqueue: *c, Due: due} })
+}
+
 // enqueue is Enqueue with the command that wrap returns.
 func (s *Session) enqueue(ctx context.Context, queue string, messages []Publication,
 	wrap func(*fsm.Enqueue) fsm.Command) (int, error) {

@@ -198,6 +198,11 @@ func (i *Inspection) DelayedBy(v fsm.VhostInfo, exchange string) uint64 {
 	return i.machine.DelayedBy(i.contents(v), exchange)
 }
 
+// ScheduledThrough returns the part of DelayedBy that queues keep.
+func (i *Inspection) ScheduledThrough(v fsm.VhostInfo, exchange string) uint64 {
+	return i.machine.ScheduledThrough(i.contents(v), exchange)
+}
+
 // Queues lists the queues of a vhost, sorted by name.
 func (i *Inspection) Queues(v fsm.VhostInfo) []QueueRow { return listing.Collect(i.ListQueues(v)) }
 

@@ -42,9 +42,10 @@ type Peek struct {
 	Room     int    // approximate maximum size of the answer; a single message may exceed it
 
 	BodyOffset uint64 // bytes to leave out at the start of each body
-	// Delayed makes Queue the name of an exchange, and reads the messages that it delays. They are
-	// Deferred, and NotBefore is their due time.
-	Delayed bool
+	// Delayed makes Queue the name of an exchange, and reads the messages that it delays, and the
+	// scheduled ones that were published to it. Scheduled reads those of the queue. Such messages are
+	// Deferred, NotBefore is their due time, and their sequences are opaque.
+	Delayed, Scheduled bool
 }
 
 // MessageState is the delivery state of a message in a queue.
@@ -100,11 +101,11 @@ type Peeked struct {
 // may have left the queue since. Peek scans a bounded number of messages, so with a filter it may
 // return fewer than the limit, or none, while Next is not 0.
 func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
-	info, err := s.peekSource(ctx, &p)
+	source, err := s.peekSource(ctx, &p)
 	if err != nil {
 		return nil, err
 	}
-	r := peekScan{p: p, limit: maxPeeked, budget: maxPeekBytes, out: &Peeked{Next: max(p.From, 1), Last: info.Next - 1}}
+	r := peekScan{p: p, limit: maxPeeked, budget: maxPeekBytes, out: &Peeked{Next: max(p.From, 1), Last: source.Last()}}
 	byTopic := p.Delayed && s.permit.Access().LimitsTopics(p.Queue)
 	selectsAll := browse.MatchesAll(&p.Filter) && !byTopic
 	if p.Limit > 0 && p.Limit < maxPeeked {
@@ -114,20 +115,22 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 		r.budget = min(p.Room, maxPeekBytes)
 	}
 	if selectsAll && p.Skip > 0 {
-		r.out.Next, r.out.Skipped = s.machine.SkipKept(info.Number, r.out.Next, p.Skip)
+		r.out.Next, r.out.Skipped = source.Skip(r.out.Next, p.Skip)
 	}
 	count := dispatch.ReadAheadCount
 	if selectsAll {
 		count = min(count, r.limit)
 	}
+	var part browse.Part
 	for scanned, bytes, full := 0, 0, false; scanned < browse.MaxScanned && bytes < browse.MaxScannedBytes; {
-		batch, err := s.leadership.reader.Read(ctx, info, r.out.Next, math.MaxUint64, count)
-		if err != nil {
+		var batch browse.Batch
+		if part, batch, err = source.Read(ctx, r.out.Next, math.MaxUint64, count); err != nil {
 			return nil, err
 		}
 		kept, next := batch.Kept, batch.Next
 		for i := 0; i < len(kept) && !full; i++ {
 			scanned, bytes = scanned+1, bytes+len(kept[i].Body)
+			kept[i].Sequence = part.Position(kept[i].Sequence)
 			if !byTopic || s.permit.MayReadKeys(p.Queue, &kept[i].Message) {
 				full = !r.add(&kept[i])
 			}
@@ -140,7 +143,9 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 			break
 		}
 	}
-	s.leadership.findHolders(info.Number, r.out.Messages)
+	if !p.Delayed && !p.Scheduled {
+		s.leadership.findHolders(part.Number, r.out.Messages)
+	}
 	for i := range r.out.Messages {
 		m := &r.out.Messages[i]
 		m.Expires, m.NotBefore = s.machine.RealTime(m.Expires), s.machine.RealTime(m.NotBefore)
@@ -151,8 +156,8 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 	return r.out, cmp.Or(s.permit.Undecided(), ctx.Err())
 }
 
-// peekSource checks a request, and returns the queue to read once it has every confirmed message.
-func (s *Session) peekSource(ctx context.Context, p *Peek) (fsm.QueueInfo, error) {
+// peekSource checks a request, and returns what to read once the state has every confirmed message.
+func (s *Session) peekSource(ctx context.Context, p *Peek) (*browse.Source, error) {
 	var err error
 	if p.Delayed {
 		err = s.permit.Delayed(p.Queue)
@@ -160,15 +165,19 @@ func (s *Session) peekSource(ctx context.Context, p *Peek) (fsm.QueueInfo, error
 		err = s.permit.Queue(auth.Read, p.Queue)
 	}
 	if err = cmp.Or(err, browse.Check(&p.Filter)); err != nil {
-		return fsm.QueueInfo{}, err
+		return nil, err
 	}
 	if err := s.readBarrier(ctx); err != nil {
-		return fsm.QueueInfo{}, err
+		return nil, err
 	}
 	if p.Delayed {
-		return s.leadership.reader.DelayQueue(s.Vhost, p.Queue)
+		return s.leadership.reader.Delayed(s.Vhost, p.Queue, func(queue string) bool { return s.permit.Queue(auth.Read, queue) == nil })
 	}
-	return s.queue(p.Queue)
+	q, err := s.queue(p.Queue)
+	if p.Scheduled {
+		return s.leadership.reader.Scheduled(q), err
+	}
+	return s.leadership.reader.Queue(q), err
 }
 
 // peekScan is the state of a running Peek.
@@ -199,7 +208,7 @@ func (r *peekScan) add(m *fsm.Kept) bool {
 		return false
 	}
 	switch {
-	case r.p.Delayed:
+	case r.p.Delayed || r.p.Scheduled:
 		out.State, out.NotBefore, out.Expires = Deferred, m.Expires, 0
 	case m.Dying:
 		out.State = Dying

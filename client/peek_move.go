@@ -164,6 +164,7 @@ type Tally struct {
 	Reason  string // a full destination, or else why the first of the Kept messages was not moved
 	// Incomplete is true if a response was lost, so that the counts may omit a batch.
 	Incomplete bool
+	Scheduled  uint64 // the queue's scheduled messages, which a move does not select
 }
 
 // Move moves or deletes the selected messages of a queue in batches, and blocks until it is done.
@@ -211,6 +212,7 @@ func (c *Connection) Move(ctx context.Context, m Move, progress func(Tally)) (Ta
 		sum.Moved += ok.Moved
 		sum.Held += ok.Occupied
 		sum.Kept += ok.Kept
+		sum.Scheduled = ok.Scheduled
 		if sum.Reason == "" || strings.HasPrefix(ok.Reason, "QUEUE_FULL") {
 			sum.Reason = ok.Reason
 		}

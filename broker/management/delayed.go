@@ -16,11 +16,16 @@ var (
 		redundant: moveOptions.redundant}
 )
 
-// delayedRoutes returns the routes for the messages that an exchange delays. They are Warren extensions.
+// delayedRoutes returns the routes for delayed and scheduled messages. They are Warren extensions.
 func delayedRoutes() []route {
 	return []route{
 		{get, "exchanges/{vhost}/{exchange}/delayed", readDelayed, (*call).peekDelayed},
-		{post, "exchanges/{vhost}/{exchange}/delayed/delete", readDelayed, deleteDelayedOptions.guard((*call).deleteDelayed)},
+		{post, "exchanges/{vhost}/{exchange}/delayed/delete",
+			readDelayed.and("for each message, read on its queue, or configure on the exchange if that holds it"),
+			deleteDelayedOptions.guard((*call).deleteDelayed)},
+		{get, "queues/{vhost}/{queue}/scheduled", readQueue, (*call).peekScheduled},
+		{post, "queues/{vhost}/{queue}/scheduled/move", readQueue.and("write on amq.default for a destination queue"),
+			moveOptions.guard((*call).moveScheduled)},
 	}
 }
 
@@ -48,3 +53,13 @@ func (c *call) deleteDelayed() error {
 	}
 	return c.moveStep(v.Name, m)
 }
+
+func (c *call) peekScheduled() error {
+	v, q, err := c.lookupQueue()
+	if err != nil {
+		return err
+	}
+	return c.peek(v.Name, broker.Peek{Queue: q.Name, Scheduled: true}, false)
+}
+
+func (c *call) moveScheduled() error { return c.moveFromQueue(broker.Move{Scheduled: true}) }

@@ -1,7 +1,9 @@
 package management_test
 
 import (
+	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -54,7 +56,7 @@ func TestDelayedMessagesAreListedAndDeleted(t *testing.T) {
 func TestTopicPermissionsProtectDelayedMessages(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.root.PutUser("tenant", "management")
-		w.root.Permit("%2F", "tenant", "", ".*", ".*")
+		w.root.Permit("%2F", "tenant", ".*", ".*", ".*")
 		w.root.Must("PUT", "/api/topic-permissions/%2F/tenant", `{"exchange":"amq.topic","write":"^own$","read":"^own$"}`)
 		delay(w.root, "other", `,"x-delay-id":"a"`)
 		delay(w.root, "own", `,"x-delay-id":"a","BCC":["other"]`)
@@ -97,5 +99,86 @@ func TestReplacementAndCancellationNeedTheirLevel(t *testing.T) {
 		o.get("queues/%2F/q").expect("messages=1")
 	}, func(c *server.Config) {
 		c.AMQPAddr, c.Cluster.MaxFeatureLevel = c.Cluster.NodeID+":5672", new(uint16(fsm.LevelWorkQueues-1))
+	})
+}
+
+// withJobQueues binds two queues with deliver-at-header to amq.topic, and schedules n jobs for both.
+func withJobQueues(c webtest.Client, n int) {
+	c.Must("PUT", "/api/policies/%2F/due", `{"pattern":"^(audit|billing)$","definition":{"deliver-at-header":"eta"}}`)
+	for _, queue := range []string{"audit", "billing"} {
+		c.Must("PUT", "/api/queues/%2F/"+queue, `{"durable":true}`)
+		c.Must("POST", "/api/bindings/%2F/e/amq.topic/q/"+queue, `{"routing_key":"#"}`)
+	}
+	schedule(c, n)
+}
+
+func schedule(c webtest.Client, n int) {
+	for i := range n {
+		headers := fmt.Sprintf(`{"headers":{"eta":%d}}`, time.Now().Add(time.Hour).UnixMilli())
+		c.Expect("POST", topicPath+"/publish", message(fmt.Sprint("k.", i), headers), 200, `"routed":true`)
+	}
+}
+
+type peekedPage struct {
+	Messages []struct {
+		Sequence uint64
+		Key      string `json:"routing_key"`
+	}
+	Next, Upto uint64
+}
+
+func requestPage(t *testing.T, c webtest.Client, method, path, body string) (page peekedPage) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(c.Expect(method, path, body, 200, "").Body), &page); err != nil {
+		t.Fatal(err)
+	}
+	return page
+}
+
+func TestDelayedRoutesCoverScheduledJobs(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		c := w.root
+		withJobQueues(c, 3)
+		delay(c, "held", "")
+		c.Expect("GET", topicPath, "", 200, `"messages_delayed":7,"messages_scheduled":6`)
+		var keys []string
+		var sequences []uint64
+		for from := uint64(1); from != 0; {
+			page := requestPage(t, c, "GET", fmt.Sprint(delayedPath, "?limit=2&from=", from), "")
+			for _, m := range page.Messages {
+				keys, sequences = append(keys, m.Key), append(sequences, m.Sequence)
+			}
+			from = page.Next
+		}
+		if got, want := strings.Join(keys, " "), "held k.0 k.1 k.2 k.0 k.1 k.2"; got != want {
+			t.Fatalf("got the keys %q, want %q", got, want)
+		}
+		c.Expect("GET", delayedPath+"?offset=5&limit=1", "", 200, fmt.Sprint(`"sequence":`, sequences[5], ","))
+		c.Expect("POST", deleteDelayed, fmt.Sprintf(`{"next":%d,"upto":%[1]d}`, sequences[5]), 200, `"moved":1,`)
+		c.Expect("GET", "/api/queues/%2F/billing", "", 200, `"messages_scheduled":2`)
+
+		preview := requestPage(t, c, "POST", deleteDelayed, `{"dry_run":true}`)
+		schedule(c, 1)
+		delay(c, "newer", "")
+		c.Expect("POST", deleteDelayed, fmt.Sprintf(`{"upto":%d}`, preview.Upto), 200, `"moved":6,"next":0`)
+		c.Expect("GET", topicPath, "", 200, `"messages_delayed":3,`)
+	})
+}
+
+func TestSubscriberDeletesOnlyItsOwnJobs(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		withJobQueues(w.root, 10)
+		delay(w.root, "held", "")
+		w.root.PutUser("audit", "management")
+		w.root.Permit("%2F", "audit", "^audit$", "^audit$", "^(audit|amq.topic)$")
+		c := w.direct.As("audit")
+		c.Expect("POST", deleteDelayed, "", 200, `"kept":11,"matched":21,"moved":10,"next":0,"reason":"ACCESS_REFUSED`)
+		c.Expect("GET", "/api/queues/%2F/billing/scheduled", "", 401, "")
+		w.root.Expect("GET", "/api/queues/%2F/billing", "", 200, `"messages_scheduled":10`)
+
+		w.root.Must("PUT", "/api/queues/%2F/private", `{"durable":true}`)
+		w.root.Expect("POST", "/api/queues/%2F/billing/scheduled/move", `{"target":"queue","to":"private"}`, 200, `"moved":10,`)
+		c.Expect("GET", delayedPath+"?offset=1", "", 200, `"messages":[]`)
+		w.root.Expect("GET", delayedPath+"?offset=10", "", 200, `"routing_key":"k.9"`)
 	})
 }

@@ -20,10 +20,11 @@ func exchangeName(segment string) string {
 	return segment
 }
 
-func exchange(x *fsm.ExchangeInfo, delayed uint64) object {
+func (c *call) exchangeObject(v fsm.VhostInfo, x *fsm.ExchangeInfo) object {
 	return object{"name": x.Name, "vhost": x.Vhost, "type": x.Type, "durable": x.Durable, "auto_delete": x.AutoDelete,
 		"internal": x.Internal, "arguments": fromTable(x.Arguments), "policy": orNull(x.Policy), "operator_policy": orNull(x.OperatorPolicy),
-		"effective_policy_definition": fromTable(x.Definition), "messages_delayed": delayed}
+		"effective_policy_definition": fromTable(x.Definition), "messages_delayed": c.inspection.DelayedBy(v, x.Name),
+		"messages_scheduled": c.inspection.ScheduledThrough(v, x.Name)}
 }
 
 // exchangeRow is an exchange and its vhost.
@@ -45,7 +46,7 @@ func (c *call) exchangeList(vhosts []fsm.VhostInfo) error {
 		name:     func(x *exchangeRow) string { return x.Name },
 		matches:  func(x *exchangeRow, match matcher) bool { return match.anyOf(x.Name) },
 		key:      c.exchangeSortKey,
-		item:     func(x *exchangeRow) object { return exchange(&x.ExchangeInfo, c.inspection.DelayedBy(x.vhost, x.Name)) },
+		item:     func(x *exchangeRow) object { return c.exchangeObject(x.vhost, &x.ExchangeInfo) },
 		complete: func(x *exchangeRow, o object) error { return c.addExchangeStatistics(o, x.vhost, x.Name) },
 	}.respond(c)
 }
@@ -91,7 +92,7 @@ func (c *call) exchange() error {
 	if err != nil {
 		return err
 	}
-	o := exchange(&x, c.inspection.DelayedBy(v, x.Name))
+	o := c.exchangeObject(v, &x)
 	if err := c.addExchangeStatistics(o, v, x.Name); err != nil {
 		return err
 	}

@@ -22,6 +22,7 @@ const (
 	maxMessages      = 10_000
 	maxMessageBytes  = 4 << 20 // approximate limit on the total size of bodies and properties
 	defaultPeekBytes = 4 << 10 // default bytes per body in a peek
+	maxPosition      = 1 << 62 // bounds the numbers that select messages
 )
 
 // messageObject returns a message in RabbitMQ's JSON format.
@@ -240,7 +241,7 @@ func (c *call) peek(vhost string, p broker.Peek, stream bool) (err error) {
 	p.Filter, p.Room = filterOf(query.Get("key"), query.Get("body"), query["header"]), maxMessageBytes
 	numbers := map[string]int{"offset": 0, "limit": 100, "truncate": defaultPeekBytes, "from": 0, "body_offset": 0}
 	for name := range numbers {
-		if numbers[name], err = b.number(name, numbers[name], 1<<53); err != nil {
+		if numbers[name], err = b.number(name, numbers[name], maxPosition); err != nil {
 			return err
 		}
 	}
@@ -312,7 +313,10 @@ func filterOf(key, text string, headers []string) broker.Filter {
 
 // moveMessages moves one batch of messages. To continue, the client repeats the request with the
 // fields "next", "upto" and "limit" from the response. It is a Warren extension.
-func (c *call) moveMessages() error {
+func (c *call) moveMessages() error { return c.moveFromQueue(broker.Move{}) }
+
+// moveFromQueue completes m from the request, and performs one step of it.
+func (c *call) moveFromQueue(m broker.Move) error {
 	v, q, err := c.lookupQueue()
 	if err != nil {
 		return err
@@ -321,7 +325,7 @@ func (c *call) moveMessages() error {
 	if err != nil {
 		return err
 	}
-	m := broker.Move{Queue: q.Name}
+	m.Queue = q.Name
 	if err := b.move(&m); err != nil {
 		return err
 	}
@@ -340,6 +344,9 @@ func (c *call) moveStep(vhost string, m broker.Move) error {
 		}
 		if got.Reason != "" {
 			o["reason"] = got.Reason
+		}
+		if got.Scheduled > 0 {
+			o["scheduled"] = got.Scheduled
 		}
 		return c.ok(o)
 	})
@@ -413,7 +420,7 @@ func (b body) selection(m *broker.Move) (err error) {
 		}
 	}
 	for name, to := range map[string]*uint64{"limit": &m.Limit, "next": &m.From, "upto": &m.Upto} {
-		n, err := b.number(name, 0, 1<<53)
+		n, err := b.number(name, 0, maxPosition)
 		if err != nil {
 			return err
 		}

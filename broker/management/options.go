@@ -84,7 +84,7 @@ var (
 	}
 	moveOptions = options{
 		keys:      []string{"target", "to", "to_key", "restore", "key", "headers", "limit", "dry_run", "next", "upto", "body", "evict"},
-		redundant: []string{"matched", "moved", "held", "kept", "reason"}, // clients may echo these from the previous response
+		redundant: []string{"matched", "moved", "held", "kept", "reason", "scheduled"}, // clients may echo these from the previous response
 	}
 )
 

@@ -26,6 +26,7 @@ var queueKeys = map[string]func(*broker.QueueRow) sortKey{
 	"messages":                func(q *broker.QueueRow) sortKey { return integerKey(q.Messages) },
 	"messages_ready":          func(q *broker.QueueRow) sortKey { return integerKey(q.Messages - min(q.Held, q.Messages)) },
 	"messages_unacknowledged": func(q *broker.QueueRow) sortKey { return integerKey(min(q.Held, q.Messages)) },
+	"messages_scheduled":      func(q *broker.QueueRow) sortKey { return integerKey(q.Scheduled) },
 	"message_bytes":           func(q *broker.QueueRow) sortKey { return integerKey(q.MessageBytes) },
 }
 

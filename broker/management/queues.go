@@ -46,6 +46,7 @@ func (c *call) queueObject(q *broker.QueueRow, node string, w *figureWriter) obj
 	if !w.disabled || w.queueTotals {
 		addLengths(o, q.Messages, q.Held)
 	}
+	o["messages_scheduled"] = q.Scheduled
 	return o
 }
 

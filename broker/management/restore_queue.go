@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
@@ -102,24 +103,28 @@ func (r *queueRestore) checkKeepsMessages(state *fsm.Machine, q fsm.QueueInfo) e
 }
 
 func (r *queueRestore) fill(ctx context.Context, s *broker.Session) error {
-	var batch []broker.Publication
-	var bytes int
+	var batch restoreBatch
 	for n := uint64(1); n <= r.header.Messages; n++ {
-		p, err := r.next()
+		p, due, err := r.next()
 		if err != nil {
 			return badRequest("message %d of %d: %v", n, r.header.Messages, err)
 		}
-		bytes += len(p.Body) + len(p.Properties)
+		if batch.bytes >= restoreBatchBytes || len(batch.messages) == fsm.MaxEnqueued || due.IsZero() != (batch.due == nil) {
+			if err := batch.flush(ctx, s, r.name); err != nil {
+				return err
+			}
+		}
+		batch.bytes += len(p.Body) + len(p.Properties)
 		if err := s.Upload(ctx, &p); err != nil {
 			return err
 		}
-		batch = append(batch, p)
-		if bytes >= restoreBatchBytes || len(batch) == fsm.MaxEnqueued || n == r.header.Messages {
-			if _, err := s.Enqueue(ctx, r.name, batch); err != nil {
-				return err
-			}
-			batch, bytes = nil, 0
+		batch.messages = append(batch.messages, p)
+		if !due.IsZero() {
+			batch.due = append(batch.due, due.UnixMilli())
 		}
+	}
+	if err := batch.flush(ctx, s, r.name); err != nil {
+		return err
 	}
 	if _, err := logstream.Read(r.from); err != io.EOF {
 		return badRequest("the body does not end after %d messages", r.header.Messages)
@@ -127,25 +132,47 @@ func (r *queueRestore) fill(ctx context.Context, s *broker.Session) error {
 	return nil
 }
 
-// next reads a message and removes its expiration.
-func (r *queueRestore) next() (p broker.Publication, err error) {
+// restoreBatch holds ordinary messages or scheduled ones.
+type restoreBatch struct {
+	messages []broker.Publication
+	due      []int64 // nil for ordinary messages
+	bytes    int
+}
+
+func (b *restoreBatch) flush(ctx context.Context, s *broker.Session, queue string) (err error) {
+	if b.due != nil {
+		_, err = s.EnqueueScheduled(ctx, queue, b.messages, b.due)
+	} else if b.messages != nil {
+		_, err = s.Enqueue(ctx, queue, b.messages)
+	}
+	*b = restoreBatch{}
+	return err
+}
+
+// next reads a message and removes its expiration. due is zero unless it is scheduled.
+func (r *queueRestore) next() (p broker.Publication, due time.Time, err error) {
 	record, err := logstream.Read(r.from)
 	if err != nil {
-		return p, err
+		return p, due, err
 	}
-	m, err := record.Message()
+	var m logstream.Scheduled
+	if record.Kind == logstream.KindScheduled {
+		m, err = record.Scheduled()
+	} else {
+		m.Message, err = record.Message()
+	}
 	if err != nil {
-		return p, err
+		return p, due, err
 	}
 	properties := amqp091.PropertyBytes(m.Properties)
 	if len(properties) > 0 {
 		if err := properties.Check(); err != nil {
-			return p, err
+			return p, due, err
 		}
 	}
 	if properties.Has(amqp091.PropertyExpiration) {
 		properties = properties.AppendWith(nil, amqp091.PropertyExpiration, nil)
 	}
 	return broker.Publication{Exchange: string(m.Exchange), RoutingKey: string(m.RoutingKey),
-		Properties: properties, Body: m.Body}, nil
+		Properties: properties, Body: m.Body}, m.Due, nil
 }

@@ -117,7 +117,8 @@ func queueRow(s *broker.Session, q *broker.QueueRow) native.Row {
 	return &native.QueueRow{Vhost: q.Vhost, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
 		AutoDelete: q.AutoDelete, Arguments: q.Arguments, Messages: q.Messages, Ready: q.Messages - unacked,
 		Unacknowledged: unacked, MessageBytes: q.MessageBytes, Consumers: uint32(q.Consumers), Paused: q.Paused,
-		OldestReadyAgeSeconds: uint64(age.Seconds()), EmptyInSeconds: uint64(emptyIn.Seconds()), FallingBehind: fallingBehind}
+		OldestReadyAgeSeconds: uint64(age.Seconds()), EmptyInSeconds: uint64(emptyIn.Seconds()), FallingBehind: fallingBehind,
+		Scheduled: q.Scheduled}
 }
 
 func bindingRow(b fsm.BindingInfo) native.Row {

@@ -72,5 +72,5 @@ func (n *connection) move(ctx context.Context, f *native.Move, reply native.Repl
 		return nil, err
 	}
 	return &native.MoveOK{Reply: reply, Matched: got.Matched, Moved: got.Moved, Occupied: got.Held, Kept: got.Kept, Reason: clipTo(got.Reason, maxText),
-		Next: got.Next, Upto: got.Upto, KnowsEvict: true}, nil
+		Next: got.Next, Upto: got.Upto, KnowsEvict: true, Scheduled: got.Scheduled}, nil
 }

@@ -42,6 +42,7 @@ const (
 	Start         Kind = 'S' // a Header as JSON
 	KindHeartbeat Kind = 'H' // see Heartbeat
 	KindMessage   Kind = 'M' // see Message
+	KindScheduled Kind = 'D' // see Scheduled
 )
 
 // IsEntry reports whether the kind is that of a log entry.

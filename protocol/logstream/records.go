@@ -57,3 +57,24 @@ func (r Record) Message() (m Message, err error) {
 	}
 	return m, nil
 }
+
+// Scheduled is a scheduled message of a queue. Its data is the due time in Unix ms (8), and that of
+// the Message.
+type Scheduled struct {
+	Message
+	Due time.Time
+}
+
+// Record encodes the message.
+func (s Scheduled) Record() Record {
+	return Record{Kind: KindScheduled, Data: append(bigEndian.AppendUint64(nil, uint64(s.Due.UnixMilli())), s.Message.Record().Data...)}
+}
+
+// Scheduled decodes a scheduled message, which refers to the record's data.
+func (r Record) Scheduled() (Scheduled, error) {
+	if r.Kind != KindScheduled || len(r.Data) < 8 {
+		return Scheduled{}, fmt.Errorf("%w: expected a scheduled message", ErrCorrupt)
+	}
+	m, err := Record{Kind: KindMessage, Data: r.Data[8:]}.Message()
+	return Scheduled{m, time.UnixMilli(int64(bigEndian.Uint64(r.Data))).UTC()}, err
+}

@@ -168,10 +168,11 @@ type QueueRow struct {
 	OldestReadyAgeSeconds uint64 `json:"oldest_ready_age_seconds"`
 	EmptyInSeconds        uint64 `json:"empty_in_seconds,omitempty"` // an estimate; 0 if there is none
 	FallingBehind         bool   `json:"falling_behind,omitempty"`
+	Scheduled             uint64 `json:"messages_scheduled,omitempty"`
 }
 
 func (r *QueueRow) fields(c *codec) {
-	c.begin(15)
+	c.begin(16)
 	c.string(&r.Vhost)
 	c.string(&r.Name)
 	c.bool(&r.Durable)
@@ -187,6 +188,7 @@ func (r *QueueRow) fields(c *codec) {
 	c.uint64(&r.OldestReadyAgeSeconds)
 	c.uint64(&r.EmptyInSeconds)
 	c.bool(&r.FallingBehind)
+	c.uint64(&r.Scheduled)
 	c.end()
 }
 

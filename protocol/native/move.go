@@ -64,13 +64,14 @@ type MoveOK struct {
 	Upto     uint64 // value of Move.Upto for the next request
 	// KnowsEvict is false from older nodes, which act as if Move.Evict were always set.
 	KnowsEvict bool
+	Scheduled  uint64 // scheduled messages of the queue, which a Move does not select
 }
 
 // FrameType returns the response type for TypeMove.
 func (*MoveOK) FrameType() Type { return TypeMove.Response() }
 
 func (f *MoveOK) fields(c *codec) {
-	c.begin(12)
+	c.begin(13)
 	f.reply(c)
 	c.uint64(&f.Matched)
 	c.uint64(&f.Moved)
@@ -80,5 +81,6 @@ func (f *MoveOK) fields(c *codec) {
 	c.uint64(&f.Next)
 	c.uint64(&f.Upto)
 	c.bool(&f.KnowsEvict)
+	c.uint64(&f.Scheduled)
 	c.end()
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/client"
@@ -17,32 +18,44 @@ import (
 
 // delayedFlag selects the delayed messages of an exchange in place of a queue.
 type delayedFlag struct {
-	Delayed *string `placeholder:"EXCHANGE" help:"Select the messages that this exchange delays instead of a queue. An empty name selects the default exchange, which requires an administrator."`
+	Delayed *string `xor:"waiting" placeholder:"EXCHANGE" help:"Instead of a queue, select the delayed and scheduled messages that were published to this exchange. An empty name selects the default exchange, which requires an administrator."`
 }
 
-// delayedMessages are the delayed messages of one exchange in the management API.
+// scheduledFlag selects the scheduled messages of a queue in place of its ordinary ones.
+type scheduledFlag struct {
+	Scheduled bool `xor:"waiting" help:"Select the queue's scheduled messages, which are not due yet, instead of its other messages."`
+}
+
+// delayedMessages are the delayed messages of one exchange, or the scheduled ones of one queue, in the
+// management API.
 type delayedMessages struct {
-	api             *adminapi.Client
-	vhost, exchange string
+	api         *adminapi.Client
+	vhost, name string
+	kind        string // "exchange" or "queue"
+	adjective   string // "delayed" or "scheduled"
 }
 
-// open fails if the command line also names a queue.
-func (f *delayedFlag) open(ctx context.Context, t *adminTarget, queue string) (delayedMessages, error) {
-	if queue != "" {
-		return delayedMessages{}, usageErrorf("--delayed selects an exchange, and cannot be combined with queue %s; "+
-			"use --key to select by routing key", queue)
+// open returns what --delayed selects, or else the scheduled messages of the queue.
+func (f *delayedFlag) open(ctx context.Context, t *adminTarget, queue string) (d delayedMessages, err error) {
+	d = delayedMessages{vhost: t.Vhost, name: queue, kind: "queue", adjective: "scheduled"}
+	switch {
+	case f.Delayed == nil && queue == "":
+		return d, usageErrorf("--scheduled requires a queue name")
+	case f.Delayed != nil && queue != "":
+		return d, usageErrorf("--delayed selects an exchange, and cannot be combined with queue %s; "+
+			"use --key to select by routing key, or --scheduled for the queue's own messages", queue)
+	case f.Delayed != nil:
+		d.name, d.kind, d.adjective = cmp.Or(*f.Delayed, "amq.default"), "exchange", "delayed"
 	}
-	d := delayedMessages{vhost: t.Vhost, exchange: cmp.Or(*f.Delayed, "amq.default")}
-	if d.exchange != "amq.default" {
+	if d.name != "amq.default" {
 		t.tag = "management"
 	}
-	var err error
 	d.api, err = t.admin(ctx)
 	return d, err
 }
 
 func (d delayedMessages) path() string {
-	return adminapi.Path("exchanges", d.vhost, d.exchange, "delayed")
+	return adminapi.Path(d.kind+"s", d.vhost, d.name, d.adjective)
 }
 
 // explain says what is missing, which the response does not.
@@ -50,10 +63,12 @@ func (d delayedMessages) explain(ctx context.Context, err error) error {
 	switch {
 	case adminapi.Status(err) != http.StatusNotFound:
 		return err
-	case d.api.Get(ctx, adminapi.Path("exchanges", d.vhost, d.exchange), nil) == nil:
-		return fmt.Errorf("the leader's release cannot list or delete the delayed messages of exchange %s; upgrade the cluster", d.exchange)
+	case d.api.Get(ctx, adminapi.Path(d.kind+"s", d.vhost, d.name), nil) != nil:
+		return fmt.Errorf("no %s %s in virtual host %s", d.kind, d.name, d.vhost)
+	case d.api.Get(ctx, d.path()+"?limit=1", nil) == nil: // the destination is missing
+		return err
 	}
-	return fmt.Errorf("no exchange %s in virtual host %s", d.exchange, d.vhost)
+	return fmt.Errorf("the leader's release cannot list or delete the %s messages of %s %s; upgrade the cluster", d.adjective, d.kind, d.name)
 }
 
 // each calls visit for the JSON of up to limit matching messages after the first offset, or for all
@@ -105,7 +120,11 @@ func (r *delayedRow) id() (text string) {
 }
 
 func (d delayedMessages) printTable(ctx context.Context, std Streams, f *filter, offset, limit uint64) error {
-	t := newTable(std.Out, "SEQUENCE", "DUE", "KEY", "ID", "BYTES", "BODY")
+	first := 0
+	if d.kind == "queue" { // the sequences of scheduled messages are opaque
+		first = 1
+	}
+	t := newTable(std.Out, []string{"SEQUENCE", "DUE", "KEY", "ID", "BYTES", "BODY"}[first:]...)
 	err := d.each(ctx, f, offset, limit, 4*previewRunes, func(m json.RawMessage) (err error) {
 		var r delayedRow
 		if err := json.Unmarshal(m, &r); err != nil {
@@ -115,7 +134,7 @@ func (d delayedMessages) printTable(ctx context.Context, std Streams, f *filter,
 		if r.Encoding == "base64" {
 			body, err = base64.StdEncoding.DecodeString(r.Payload)
 		}
-		t.row(r.Sequence, r.Due.Format(time.RFC3339), r.RoutingKey, r.id(), r.Bytes, preview(body))
+		t.row([]any{r.Sequence, r.Due.Format(time.RFC3339), r.RoutingKey, r.id(), r.Bytes, preview(body)}[first:]...)
 		return err
 	})
 	if err != nil {
@@ -138,8 +157,10 @@ func (p *peek) peekDelayed(ctx context.Context, std Streams) error {
 	})
 }
 
-// delayedDeletion is one step of deleting delayed messages in the management API.
-type delayedDeletion struct {
+// delayedStep is one step of moving or deleting such messages in the management API.
+type delayedStep struct {
+	Target  string   `json:"target,omitempty"`
+	To      string   `json:"to,omitempty"`
 	Key     string   `json:"key,omitempty"`
 	Headers []string `json:"headers,omitempty"`
 	DryRun  bool     `json:"dry_run"`
@@ -148,38 +169,65 @@ type delayedDeletion struct {
 	Upto    uint64   `json:"upto"`
 }
 
-func (c *deleteMessages) deleteDelayed(ctx context.Context, std Streams) error {
-	d, err := c.open(ctx, &c.adminTarget, c.Queue)
+// move moves the selected messages to a queue, or deletes them if to is "".
+func (d delayedMessages) move(ctx context.Context, std Streams, flags *moveFlags, f *filter, to string) error {
+	step, sample := delayedStep{Key: f.filter().Key, Headers: f.Header, DryRun: flags.DryRun}, uint64(sampleSize)
+	if flags.Limit != nil && *flags.Limit > 0 {
+		step.Limit, sample = *flags.Limit, min(sample, *flags.Limit)
+	}
+	path, verb, route := d.path()+"/move", "delete", "scheduled in queue "+d.name
+	switch {
+	case d.kind == "exchange":
+		path, route = d.path()+"/delete", "delayed by exchange "+d.name
+	case to == "":
+		step.Target = "nowhere"
+	default:
+		step.Target, step.To, verb, route = "queue", to, "move", route+" to queue "+to
+	}
+	sum, err := d.repeat(ctx, path, step)
+	if adminapi.Status(err) == http.StatusNotFound {
+		err = fmt.Errorf("no queue %s in virtual host %s", to, d.vhost)
+	}
 	if err != nil {
+		if sum.Moved > 0 && !flags.DryRun {
+			err = fmt.Errorf("%w (already %sd %d messages)", err, verb, sum.Moved)
+		}
 		return err
 	}
-	step, sample := delayedDeletion{Key: c.filter.filter().Key, Headers: c.Header, DryRun: c.DryRun}, uint64(sampleSize)
-	if c.Limit != nil && *c.Limit > 0 {
-		step.Limit, sample = *c.Limit, min(sample, *c.Limit)
+	action := verb + "d"
+	if flags.DryRun {
+		action = "would " + verb
 	}
-	var sum client.Tally
+	if sum.Kept > 0 && !strings.HasPrefix(sum.Reason, "INTERNAL_ERROR") {
+		return cmp.Or(printLine(std.Out, "%s %d messages %s", action, sum.Moved, route),
+			fmt.Errorf("skipped %d messages: %s", sum.Kept, sum.Reason))
+	}
+	if err := printTally(std, sum, action, route); err != nil || !flags.DryRun || sum.Moved == 0 {
+		return err
+	}
+	return d.printTable(ctx, std, f, 0, sample)
+}
+
+// repeat posts a step until no message is left.
+func (d delayedMessages) repeat(ctx context.Context, path string, step delayedStep) (sum client.Tally, _ error) {
 	for more := true; more; more = step.Next != 0 {
 		var got struct {
 			Moved, Kept, Limit, Next, Upto uint64
 			Reason                         string
 		}
-		if err := d.api.Change(ctx, http.MethodPost, d.path()+"/delete", step, &got); err != nil {
-			if err = d.explain(ctx, err); sum.Moved > 0 && !c.DryRun {
-				err = fmt.Errorf("%w (already deleted %d messages)", err, sum.Moved)
-			}
-			return err
+		if err := d.api.Change(ctx, http.MethodPost, path, step, &got); err != nil {
+			return sum, d.explain(ctx, err)
 		}
-		if sum.Moved, sum.Kept = sum.Moved+got.Moved, sum.Kept+got.Kept; sum.Reason == "" {
-			sum.Reason = got.Reason
-		}
+		sum.Moved, sum.Kept, sum.Reason = sum.Moved+got.Moved, sum.Kept+got.Kept, cmp.Or(sum.Reason, got.Reason)
 		step.Limit, step.Next, step.Upto = got.Limit, got.Next, got.Upto
 	}
-	action := "deleted"
-	if c.DryRun {
-		action = "would delete"
+	return sum, nil
+}
+
+// scheduledCount returns the element of a list of counts for a queue's scheduled messages, if it has any.
+func scheduledCount(n uint64) string {
+	if n == 0 {
+		return ""
 	}
-	if err := printTally(std, sum, action, "delayed by exchange "+d.exchange); err != nil || !c.DryRun || sum.Moved == 0 {
-		return err
-	}
-	return d.printTable(ctx, std, &c.filter, 0, sample)
+	return fmt.Sprint(n, " scheduled, ")
 }

@@ -54,6 +54,7 @@ type queueExplanation struct {
 	State      string
 	Ready      uint64 `json:"messages_ready"`
 	Unacked    uint64 `json:"messages_unacknowledged"`
+	Scheduled  uint64 `json:"messages_scheduled"`
 	Consumers  int
 	Age        uint64                     `json:"oldest_ready_age_seconds"`
 	Definition map[string]json.RawMessage `json:"effective_policy_definition"`
@@ -71,7 +72,7 @@ type queueExplanation struct {
 }
 
 const explainedColumns = "state,messages_ready,messages_unacknowledged,consumers,oldest_ready_age_seconds," +
-	"effective_policy_definition,drain"
+	"messages_scheduled,effective_policy_definition,drain"
 
 // longWait is the age from which a message's wait is worth mentioning.
 const longWait = time.Minute
@@ -113,7 +114,8 @@ func (q *queueExplanation) printSummary(out io.Writer, name string) error {
 	if q.State == "paused" || state == "" {
 		state = q.State
 	}
-	err := printLine(out, "queue %s: %s, %d ready, %d unacknowledged, %d consumers", name, state, q.Ready, q.Unacked, q.Consumers)
+	err := printLine(out, "queue %s: %s, %d ready, %s%d unacknowledged, %d consumers",
+		name, state, q.Ready, scheduledCount(q.Scheduled), q.Unacked, q.Consumers)
 	switch {
 	case err != nil:
 	case q.Drain.FallingBehind:

@@ -124,7 +124,7 @@ func (l *listQueues) Run(ctx context.Context, std Streams) error {
 			return []any{r.Name, r.Ready, r.Unacknowledged, r.MessageBytes, r.Consumers,
 				roughSeconds(r.OldestReadyAgeSeconds), forecastText(r.EmptyInSeconds, r.FallingBehind),
 				joinFlags("durable", r.Durable, "exclusive", r.Exclusive, "auto-delete", r.AutoDelete, "stream", r.Type == "stream",
-					"client-offline", r.ClientOffline, "paused", r.Paused),
+					"client-offline", r.ClientOffline, "paused", r.Paused, fmt.Sprint("scheduled=", r.Scheduled), r.Scheduled > 0),
 				argumentText(r.Arguments)}
 		})
 }

@@ -55,6 +55,7 @@ type matchedQueue struct {
 	Consumers  uint64
 	Ready      uint64 `json:"messages_ready"`
 	Unacked    uint64 `json:"messages_unacknowledged"`
+	Scheduled  uint64 `json:"messages_scheduled"`
 }
 
 // queueOutcome is the result of an action for one queue.
@@ -74,7 +75,7 @@ func (a *queueAction) exclusion(q *matchedQueue) string {
 		return "exclusive to a connection"
 	case q.Type == "stream" && !a.streams:
 		return "streams"
-	case a.ifEmpty && q.Ready+q.Unacked > 0:
+	case a.ifEmpty && q.Ready+q.Unacked+q.Scheduled > 0:
 		return "not empty"
 	case a.ifUnused && q.Consumers > 0:
 		return "in use"
@@ -114,7 +115,7 @@ func (s *queueSelection) changeMatching(ctx context.Context, std Streams, a queu
 	}
 	// The API's search ignores case by default, and older releases ignore the search.
 	query := url.Values{"search": {"(?-i)" + s.Matching}, "use_regex": {"true"},
-		"columns": {"id,upto,name,type,exclusive,consumers,messages_ready,messages_unacknowledged"}}
+		"columns": {"id,upto,name,type,exclusive,consumers,messages_ready,messages_unacknowledged,messages_scheduled"}}
 	var queues []matchedQueue
 	err = api.Get(ctx, adminapi.Path("queues", s.Vhost)+"?"+query.Encode(), &queues)
 	if adminapi.Status(err) == http.StatusNotFound {
@@ -169,13 +170,14 @@ func (a *queueAction) preview(std Streams, vhost string, queues []matchedQueue) 
 		t.row(q.Name, q.Ready, q.Unacked, q.Consumers)
 		total.Ready += q.Ready
 		total.Unacked += q.Unacked
+		total.Scheduled += q.Scheduled
 		total.Consumers += q.Consumers
 	}
 	if err := t.flush(); err != nil {
 		return err
 	}
-	return printLine(std.Out, "%s to %s in virtual host %s: %d messages ready, %d unacknowledged, %d consumers",
-		countQueues(queues), a.verb, vhost, total.Ready, total.Unacked, total.Consumers)
+	return printLine(std.Out, "%s to %s in virtual host %s: %d messages ready, %s%d unacknowledged, %d consumers",
+		countQueues(queues), a.verb, vhost, total.Ready, scheduledCount(total.Scheduled), total.Unacked, total.Consumers)
 }
 
 var errNotAttempted = errors.New("not attempted, because the command stopped")

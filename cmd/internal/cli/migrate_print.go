@@ -115,8 +115,8 @@ func (r *migrateReport) counts(result *migrate.Result) {
 		}
 	}
 	for _, x := range result.Delayed {
-		left = append(left, migrate.Finding{Text: fmt.Sprintf("%d in exchange %q in vhost %q: delayed; run "+
-			"the command again when they are due", x.Messages, x.Exchange, x.Vhost)})
+		left = append(left, migrate.Finding{Text: fmt.Sprintf("%d in %s: delayed; run "+
+			"the command again when they are due", x.Messages, x.Holder())})
 	}
 	if len(rows) > 1 {
 		r.table(rows)

@@ -54,6 +54,10 @@ func (m *moveFlags) run(ctx context.Context, std Streams, at *target, want clien
 		if err := printTally(std, sum, action, route); err != nil {
 			return err
 		}
+		if sum.Scheduled > 0 {
+			warn(std.Err, fmt.Sprintf("%d scheduled messages remain in queue %s; move and delete messages select them with --scheduled",
+				sum.Scheduled, want.Queue))
+		}
 		if strings.HasPrefix(sum.Reason, "QUEUE_FULL") { // as for publish, a refusal is a failure
 			remedy := "repeat the command when it has capacity"
 			if strings.HasSuffix(sum.Reason, "would drop messages") {
@@ -101,10 +105,11 @@ type evictFlag struct {
 }
 
 type move struct {
-	target
+	adminTarget
 	moveFlags
 	evictFlag
 	filter
+	scheduledFlag
 	Queue      string  `arg:"" help:"Source queue name."`
 	To         string  `xor:"to" placeholder:"QUEUE" help:"Move the messages to this queue."`
 	ToExchange *string `xor:"to" placeholder:"EXCHANGE" help:"Publish the messages to this exchange; an empty name selects the default exchange."`
@@ -116,6 +121,8 @@ func (m *move) Run(ctx context.Context, std Streams) error {
 	want := client.Move{Queue: m.Queue, Target: native.MoveToQueue, To: m.To, Key: m.ToKey, Filter: m.filter.filter(), Evict: m.Evict}
 	to := "queue " + m.To
 	switch {
+	case m.Scheduled && m.To == "":
+		return usageErrorf("--scheduled requires --to, because scheduled messages are not routed again")
 	case m.ToExchange != nil:
 		want.Target, want.To = native.MoveToExchange, *m.ToExchange
 		to = fmt.Sprintf("exchange %s with key %q", exchangeLabel(want.To), m.ToKey)
@@ -123,6 +130,12 @@ func (m *move) Run(ctx context.Context, std Streams) error {
 		return usageErrorf("move requires --to or --to-exchange")
 	case m.ToKey != "":
 		return usageErrorf("--to-key %s: requires --to-exchange", m.ToKey)
+	case m.Scheduled:
+		d, err := new(delayedFlag).open(ctx, &m.adminTarget, m.Queue)
+		if err != nil {
+			return err
+		}
+		return d.move(ctx, std, &m.moveFlags, &m.filter, m.To)
 	}
 	return m.run(ctx, std, &m.target, want, "move", fmt.Sprintf("from queue %s to %s", m.Queue, to))
 }
@@ -156,6 +169,7 @@ type deleteMessages struct {
 	moveFlags
 	filter
 	delayedFlag
+	scheduledFlag
 	Queue   string `arg:"" optional:"" help:"Queue name. Required unless --delayed or --corrupt is given."`
 	Corrupt bool   `help:"Delete only the messages that are corrupt on disk and that no node can repair. Without a queue, search the whole virtual host."`
 	All     bool   `help:"Allow deleting every message. Required unless --header, --key, --limit or --corrupt is given."`
@@ -178,8 +192,12 @@ func (d *deleteMessages) Run(ctx context.Context, std Streams) error {
 	if len(d.Header) == 0 && d.Key == nil && d.Limit == nil && !d.All {
 		return usageErrorf("delete messages requires --header, --key, --limit or --all")
 	}
-	if d.Delayed != nil {
-		return d.deleteDelayed(ctx, std)
+	if d.Delayed != nil || d.Scheduled {
+		waiting, err := d.open(ctx, &d.adminTarget, d.Queue)
+		if err != nil {
+			return err
+		}
+		return waiting.move(ctx, std, &d.moveFlags, &d.filter, "")
 	}
 	return d.run(ctx, std, &d.target, client.Move{Queue: d.Queue, Target: native.MoveToNowhere, Filter: d.filter.filter()},
 		"delete", "from queue "+d.Queue)
@@ -191,6 +209,9 @@ func (d *deleteMessages) deleteCorrupt(ctx context.Context, std Streams) error {
 	}
 	if d.Delayed != nil {
 		return usageErrorf("--corrupt cannot be combined with --delayed; without a queue, it also searches delayed messages")
+	}
+	if d.Scheduled {
+		return usageErrorf("--corrupt cannot be combined with --scheduled; it also searches a queue's scheduled messages")
 	}
 	from := "queue " + d.Queue
 	if d.Queue == "" {

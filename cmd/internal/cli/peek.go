@@ -40,6 +40,7 @@ type peek struct {
 	adminTarget
 	filter
 	delayedFlag
+	scheduledFlag
 	Queue    string `arg:"" optional:"" help:"Queue name. Required unless --delayed is given."`
 	Offset   uint64 `placeholder:"N" help:"Number of messages to skip."`
 	Limit    uint64 `default:"20" help:"Maximum number of messages to show; 0 shows all."`
@@ -52,7 +53,7 @@ func (p *peek) Run(ctx context.Context, command *kong.Context, std Streams) erro
 	if hasFlag(command, "truncate") && !p.JSON {
 		warn(std.Err, "--truncate has no effect without --json")
 	}
-	if p.Delayed != nil {
+	if p.Delayed != nil || p.Scheduled {
 		return p.peekDelayed(ctx, std)
 	}
 	if p.Queue == "" {

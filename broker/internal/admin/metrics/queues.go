@@ -97,6 +97,8 @@ var (
 	perQueueGauges = []figure[queue]{
 		{"warren_per_queue_messages_ready", "", readyHelp, queueReady},
 		{"warren_per_queue_messages_unacked", "", unackedHelp, queueUnacked},
+		{"warren_per_queue_messages_scheduled", "", "Messages that the queue keeps until they are due. They are not ready.",
+			func(q *queue) float64 { return float64(q.Scheduled) }},
 		{"warren_per_queue_message_bytes", "", bytesHelp, queueBytes},
 		{"warren_per_queue_consumers", "", consumersHelp, queueConsumers},
 		{"warren_per_queue_oldest_ready_age_seconds", "", "How long the oldest ready message has waited, without intended delays.",

@@ -53,17 +53,6 @@ func CorruptionError(queue, vhost string, cause error) error {
 	return failure.Errorf(fsm.InternalError, "INTERNAL_ERROR - queue '%s' in vhost '%s' is corrupt: %v", queue, vhost, cause)
 }
 
-// DelayQueue returns the internal queue of the messages that an exchange delays, under the exchange's
-// name. If it has never delayed one, the result reads as an empty queue.
-func (r *Reader) DelayQueue(vhost fsm.VhostInfo, exchange string) (fsm.QueueInfo, error) {
-	if _, found := r.Machine.Exchange(vhost.Number, exchange); !found {
-		return fsm.QueueInfo{}, failure.Errorf(fsm.NotFound, "NOT_FOUND - no exchange '%s' in vhost '%s'", exchange, vhost.Name)
-	}
-	q, _ := r.Machine.DelayQueue(vhost.Number, exchange)
-	q.Name, q.Next = exchange, max(q.Next, 1)
-	return q, nil
-}
-
 // Batch is the result of a Read.
 type Batch struct {
 	Kept     []fsm.Kept

@@ -35,6 +35,9 @@ type Move struct {
 	DryRun  bool   // count the messages without moving them
 	Evict   bool   // let a full destination drop messages, instead of stopping at its limit
 	Delayed bool   // Queue names an exchange, whose delayed messages are deleted with TargetNowhere
+	// Scheduled selects the queue's scheduled messages, for TargetQueue or TargetNowhere. With it and with
+	// Delayed, From and Upto are opaque.
+	Scheduled bool
 }
 
 // Moved is the result of one step of a Move. Matched messages that are not counted in Moved, Held
@@ -43,10 +46,12 @@ type Moved struct {
 	Matched uint64 // messages that matched the filter
 	Moved   uint64 // messages moved, or that a dry run would move
 	Held    uint64 // messages skipped because they are unacknowledged
-	Kept    uint64 // messages skipped because they would reach no queue or a full one, or are corrupt
+	Kept    uint64 // messages skipped because they would reach no queue or a full one, are corrupt, or need a permission
 	Reason  string // a full destination, or else why the first message in Kept was skipped
 	Next    uint64 // Move.From for the next step; 0 when the move is complete
 	Upto    uint64 // Move.Upto for the next step
+	// Scheduled is the number of the queue's scheduled messages, if the move does not select them.
+	Scheduled uint64
 }
 
 func (m *Move) check() error {
@@ -88,6 +93,8 @@ func (m *Step) audit(moved *Moved, err error) {
 	}
 	if m.Delayed {
 		action = "messages.delete_delayed"
+	} else if m.Scheduled {
+		action += "_scheduled"
 	}
 	if moved != nil {
 		count = moved.Moved

@@ -46,7 +46,7 @@ type Step struct {
 	Upload       func(context.Context, *fsm.Publish) error
 	FinishUpload func(uploads ...uint64)
 
-	dispatcher *dispatch.Dispatcher
+	dispatcher *dispatch.Dispatcher // nil for messages that cannot be unacknowledged
 	number     uint64
 	targets    map[string]uint64 // queue numbers by name; 0 if the queue is unavailable
 	full       map[route]string  // the refusals of full destinations
@@ -65,8 +65,8 @@ func (m *Step) Run(ctx context.Context) (*Moved, error) {
 }
 
 func (m *Step) perform(ctx context.Context) (*Moved, error) {
-	if m.Delayed {
-		return m.deleteDelayed(ctx)
+	if m.Delayed || m.Scheduled {
+		return m.moveWaiting(ctx)
 	}
 	if m.Target == TargetCorruptNowhere {
 		return m.deleteCorrupt(ctx)
@@ -98,7 +98,7 @@ func (m *Step) perform(ctx context.Context) (*Moved, error) {
 	if err := m.dispatcher.Flush(ctx); err != nil { // waiting consumers are served first
 		return nil, err
 	}
-	m.out.Next, m.out.Upto = max(m.From, 1), m.Upto
+	m.out.Next, m.out.Upto, m.out.Scheduled = max(m.From, 1), m.Upto, info.Scheduled
 	if m.Upto == 0 {
 		m.out.Upto = info.Next - 1
 	}
@@ -285,7 +285,10 @@ func (m *Step) keep(n uint64, reason string) {
 
 // count tallies the messages of a dry run.
 func (m *Step) count(matched []fsm.Kept) {
-	unacked := m.dispatcher.AreUnacked(sequencesOf(matched))
+	unacked := make([]bool, len(matched))
+	if m.dispatcher != nil {
+		unacked = m.dispatcher.AreUnacked(sequencesOf(matched))
+	}
 	for i := range matched {
 		if unacked[i] {
 			m.out.Held++
@@ -382,7 +385,7 @@ func (m *Step) submit(ctx context.Context, c *fsm.Move, done func(outcome)) erro
 		defer m.FinishUpload(upload)
 	}
 	unacked := 0
-	return m.dispatcher.SubmitFrozen(ctx, m.Submissions, fsm.Size(c), func(runs []fsm.Run) fsm.Command {
+	return m.submitFrozen(ctx, fsm.Size(c), func(runs []fsm.Run) fsm.Command {
 		c.Messages = slices.DeleteFunc(c.Messages, func(x fsm.Moved) bool {
 			if !inRuns(runs, x.Sequence) {
 				return false
@@ -397,11 +400,19 @@ func (m *Step) submit(ctx context.Context, c *fsm.Move, done func(outcome)) erro
 	}, func(r fsm.Result) { done(outcome{unacked, r, c.Messages}) })
 }
 
+// submitFrozen is Dispatcher.SubmitFrozen, also for messages without a dispatcher.
+func (m *Step) submitFrozen(ctx context.Context, size int, command func(unacked []fsm.Run) fsm.Command, done func(fsm.Result)) error {
+	if m.dispatcher == nil {
+		return m.Submissions.Submit(ctx, true, proposer.NewSubmission(command(nil), proposer.CompleterFunc(done)))
+	}
+	return m.dispatcher.SubmitFrozen(ctx, m.Submissions, size, command, done)
+}
+
 // remove deletes the messages that are not unacknowledged. corrupt selects fsm.DeleteCorrupt.
 func (m *Step) remove(ctx context.Context, sequences []uint64, corrupt bool) error {
 	unacked := 0
 	done := make(chan outcome, 1)
-	if err := m.dispatcher.SubmitFrozen(ctx, m.Submissions, deleteEntryBytes, func(runs []fsm.Run) fsm.Command {
+	if err := m.submitFrozen(ctx, deleteEntryBytes, func(runs []fsm.Run) fsm.Command {
 		free := slices.DeleteFunc(sequences, func(q uint64) bool { return inRuns(runs, q) })
 		unacked = len(sequences) - len(free)
 		if corrupt {
@@ -409,7 +420,9 @@ func (m *Step) remove(ctx context.Context, sequences []uint64, corrupt bool) err
 		}
 		return &fsm.DeleteMessages{Queue: m.number, Runs: dispatch.ToRuns(free)}
 	}, func(r fsm.Result) {
-		m.dispatcher.DropClaims(int(r.Routed))
+		if r.Routed > 0 {
+			m.dispatcher.DropClaims(int(r.Routed))
+		}
 		done <- outcome{unacked: unacked, result: r}
 	}); err != nil {
 		return err

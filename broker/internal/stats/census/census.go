@@ -78,6 +78,7 @@ type Queue struct {
 	Vhost, Name string // may be invalid UTF-8
 	Consumers   int
 	Paused      bool
+	Scheduled   uint64
 	Bytes       uint64 // of the bodies, including unacknowledged ones
 	FirstLive   uint64 // sequence of the oldest message
 	Traffic     traffic.Values

@@ -68,7 +68,7 @@ func listCommands() []command {
 			messages_unacknowledged messages_ready_ram messages_unacknowledged_ram messages_ram messages_persistent message_bytes
 			message_bytes_ready message_bytes_unacknowledged message_bytes_ram message_bytes_persistent head_message_timestamp
 			disk_reads disk_writes consumers consumer_utilisation consumer_capacity memory state type leader members online
-			slave_pids synchronised_slave_pids mirror_pids synchronised_mirror_pids`}),
+			slave_pids synchronised_slave_pids mirror_pids synchronised_mirror_pids messages_scheduled`}),
 		{"list_unresponsive_queues [COLUMN...] [--local] [--queue-timeout=SECONDS]", "Listing unresponsive queues for vhost {vhost} ...",
 			readyNode, func(c *call) error {
 				c.printRows(nil, nil) // queues have no processes, so all respond if the node does

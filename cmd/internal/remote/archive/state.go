@@ -200,7 +200,7 @@ func (s *State) Queue(vhost, name string) (*Queue, error) {
 			q.header.Arguments, err = amqp091.AppendField(q.header.Arguments, key, value)
 		}
 	}
-	return q, errors.Join(err, q.visit(func(m *fsm.Message) error {
+	return q, errors.Join(err, q.visit(func(m *fsm.Message, _ bool) error {
 		q.header.Messages, q.header.Bytes = q.header.Messages+1, q.header.Bytes+uint64(len(m.Body))
 		return nil
 	}))
@@ -210,16 +210,23 @@ func (s *State) Queue(vhost, name string) (*Queue, error) {
 // out.
 func (s *State) Delayed(q *Queue) (uint64, error) { return s.replay.Delayed(q.number) }
 
-func (q *Queue) visit(f func(*fsm.Message) error) error {
-	for from := uint64(1); from != 0; {
-		batch, next, err := q.machine.ReadKept(q.number, from, math.MaxInt64, 1024, 1<<20)
-		for i := 0; err == nil && i < len(batch); i++ {
-			err = f(&batch[i].Message)
+// visit calls f for the queue's messages, and then for its scheduled ones.
+func (q *Queue) visit(f func(m *fsm.Message, scheduled bool) error) error {
+	numbers := []uint64{q.number}
+	for _, part := range q.machine.ScheduleQueues(q.number) {
+		numbers = append(numbers, part.Number)
+	}
+	for _, number := range numbers {
+		for from := uint64(1); from != 0; {
+			batch, next, err := q.machine.ReadKept(number, from, math.MaxInt64, 1024, 1<<20)
+			for i := 0; err == nil && i < len(batch); i++ {
+				err = f(&batch[i].Message, number != q.number)
+			}
+			if err != nil {
+				return err
+			}
+			from = next
 		}
-		if err != nil {
-			return err
-		}
-		from = next
 	}
 	return nil
 }
@@ -232,10 +239,13 @@ func (q *Queue) Write(to io.Writer, progress Progress) error {
 	if err := logstream.WriteHeader(out, q.header); err != nil {
 		return err
 	}
-	err := q.visit(func(m *fsm.Message) error {
+	err := q.visit(func(m *fsm.Message, scheduled bool) error {
 		_, _ = shown.Write(m.Body)
-		return logstream.Write(out, logstream.Message{Exchange: []byte(m.Exchange), RoutingKey: []byte(m.RoutingKey),
-			Properties: m.Properties, Body: m.Body}.Record())
+		message := logstream.Message{Exchange: []byte(m.Exchange), RoutingKey: []byte(m.RoutingKey), Properties: m.Properties, Body: m.Body}
+		if scheduled {
+			return logstream.Write(out, logstream.Scheduled{Message: message, Due: time.UnixMilli(q.machine.RealTime(m.Expires))}.Record())
+		}
+		return logstream.Write(out, message.Record())
 	})
 	return cmp.Or(err, out.Flush())
 }

@@ -149,6 +149,6 @@ func (r *remarks) noteTransfer(q *queue, d depth, follow bool) {
 func (r *remarks) noteDelayed(exchanges []Delayed) {
 	for _, x := range exchanges {
 		r.skipped.add("Delayed messages can be moved only when they are due and reach a queue. Use --follow until then.",
-			label("exchange", x.Vhost, x.Exchange)+holding(x.Messages))
+			x.Holder()+holding(x.Messages))
 	}
 }

@@ -254,17 +254,41 @@ func unknownVhost(name string, vhosts []object) error {
 	return fmt.Errorf("it has no vhost %q; its vhosts are %q", name, names)
 }
 
-// Delayed counts the messages that wait in one of the source's exchanges for their delay to pass.
+// Delayed counts the messages that wait in one of the source's exchanges for their delay to pass, or
+// that one of its queues keeps as scheduled.
 type Delayed struct {
 	Vhost    string `json:"vhost"`
 	Exchange string `json:"name"`
+	Queue    string `json:"queue,omitempty"` // replaces Exchange
 	Messages int64  `json:"messages_delayed"`
 }
 
-// delayed lists the selected exchanges in which messages wait.
-func (s *source) delayed(ctx context.Context) (rows []Delayed, err error) {
-	err = s.list(ctx, "exchanges", "?columns=vhost,name,messages_delayed", &rows)
-	return slices.DeleteFunc(rows, func(x Delayed) bool { return x.Messages == 0 || !s.selects(x.Vhost) }), err
+// Holder names the exchange or the queue.
+func (d Delayed) Holder() string {
+	if d.Queue != "" {
+		return label("queue", d.Vhost, d.Queue)
+	}
+	return label("exchange", d.Vhost, d.Exchange)
+}
+
+// delayed lists the selected exchanges and queues in which messages wait.
+func (s *source) delayed(ctx context.Context) (list []Delayed, err error) {
+	var exchanges, queues []struct {
+		Vhost, Name string
+		Delayed     int64 `json:"messages_delayed"`
+		Scheduled   int64 `json:"messages_scheduled"`
+	}
+	err = s.list(ctx, "exchanges", "?columns=vhost,name,messages_delayed,messages_scheduled", &exchanges)
+	if err == nil && s.isWarren() {
+		err = s.list(ctx, "queues", "?disable_stats=true&columns=vhost,name,messages_scheduled", &queues)
+	}
+	for _, x := range exchanges {
+		list = append(list, Delayed{Vhost: x.Vhost, Exchange: x.Name, Messages: x.Delayed - x.Scheduled})
+	}
+	for _, q := range queues {
+		list = append(list, Delayed{Vhost: q.Vhost, Queue: q.Name, Messages: q.Scheduled})
+	}
+	return slices.DeleteFunc(list, func(x Delayed) bool { return x.Messages <= 0 || !s.selects(x.Vhost) }), err
 }
 
 // usage is what the source's nodes and clients use besides definitions.

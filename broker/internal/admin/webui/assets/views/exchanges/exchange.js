@@ -100,7 +100,8 @@ function details(x) {
  * @param {Page} page
  * @param {Exchange} x
  */
-function deleteDialog(page, { vhost, name, messages_delayed: delayed }) {
+function deleteDialog(page, { vhost, name, messages_delayed, messages_scheduled = 0 }) {
+  const delayed = messages_delayed - messages_scheduled;
   const lost =
     delayed > 0 ? `It holds ${plural(delayed, 'delayed message')}, which will be lost.` : '';
   confirmDialog({

@@ -13,5 +13,7 @@ export interface Exchange {
   operator_policy: string | null;
   effective_policy_definition: JsonObject;
   messages_delayed: number;
+  /** The part of messages_delayed that queues keep. */
+  messages_scheduled?: number;
   message_stats?: MessageStats;
 }

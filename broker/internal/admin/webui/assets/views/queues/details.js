@@ -29,6 +29,9 @@ export function totals(queue) {
       value: count(queue.messages_unacknowledged),
       note: oldest !== undefined && `Oldest: ${duration(oldest)}`,
     },
+    ...(queue.messages_scheduled
+      ? [{ label: 'Scheduled', value: count(queue.messages_scheduled) }]
+      : []),
     { label: 'Consumers', value: count(queue.consumers) },
     { label: 'Published', value: rate(stats?.publish_details?.rate ?? 0) },
     { label: 'Delivered', value: rate(stats?.deliver_get_details?.rate ?? 0) },

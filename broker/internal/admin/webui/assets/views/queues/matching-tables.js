@@ -17,6 +17,7 @@ import { bounds } from './pause.js';
  * @property {boolean} exclusive
  * @property {number} messages_ready
  * @property {number} messages_unacknowledged
+ * @property {number} [messages_scheduled]
  * @property {number} consumers
  * @property {Record<string, Json>} arguments
  * @property {Record<string, Json>} effective_policy_definition

@@ -17,7 +17,7 @@ import { bounds } from './pause.js';
 
 const COLUMNS =
   'id,upto,vhost,name,type,exclusive,messages_ready,messages_unacknowledged,consumers,' +
-  'arguments,effective_policy_definition';
+  'messages_scheduled,arguments,effective_policy_definition';
 const PREVIEW_ROWS = 500;
 /** Leaves some of the browser's six connections for the rest of the page. */
 const CONCURRENCY = 4;
@@ -50,11 +50,12 @@ const ACTIONS = {
 };
 /** @typedef {keyof typeof ACTIONS} Verb */
 
-/** @type {(queues: Match[], field: 'messages_ready' | 'messages_unacknowledged' | 'consumers') => number} */
-const sum = (queues, field) => queues.reduce((total, queue) => total + queue[field], 0);
+/** @type {(queues: Match[], field: 'messages_ready' | 'messages_unacknowledged' | 'messages_scheduled' | 'consumers') => number} */
+const sum = (queues, field) => queues.reduce((total, queue) => total + (queue[field] ?? 0), 0);
 
 /** @param {Match} queue */
-const isEmpty = (queue) => queue.messages_ready + queue.messages_unacknowledged === 0;
+const isEmpty = (queue) =>
+  queue.messages_ready + queue.messages_unacknowledged === 0 && !queue.messages_scheduled;
 
 /** @param {Page} page */
 export const matchingButton = (page) => button('Change matching queues', () => preview(page));
@@ -168,6 +169,7 @@ class MatchingDialog {
     this.#typed.element.hidden = method !== 'DELETE';
     this.#typed.control.value = '';
     const bounded = verb === 'Pause' ? queues.filter(bounds).length : 0;
+    const scheduled = sum(queues, 'messages_scheduled');
     const newer = this.#matches[0].upto
       ? `Messages that arrive after this preview are kept${verb === 'Delete' ? ', with their queue' : ''}.`
       : 'Below feature level 28, messages that arrive after this preview are removed too.';
@@ -179,6 +181,7 @@ class MatchingDialog {
         ['Queues', count(queues.length)],
         ['Ready messages', count(sum(queues, 'messages_ready'))],
         ['Unacked messages', count(sum(queues, 'messages_unacknowledged'))],
+        ['Scheduled messages', scheduled > 0 && count(scheduled)],
         ['Consumers', count(sum(queues, 'consumers'))],
         ['Skipped', skipped > 0 && `${count(skipped)} (${[...reasons].join(', ')})`],
       ]),

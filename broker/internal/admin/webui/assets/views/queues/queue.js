@@ -92,7 +92,8 @@ async function load(vhost, name, signal) {
  * @param {Queue} queue
  * @param {number} delayed
  */
-function outlook({ messages, stream }, delayed) {
+function outlook({ messages, messages_scheduled: scheduled, stream }, delayed) {
+  if (messages === 0 && scheduled) return `It has ${plural(scheduled, 'scheduled message')}.`;
   if (delayed > 0) {
     return `This vhost has ${plural(delayed, 'delayed message')}. A delayed message reaches its queues when it is due.`;
   }

@@ -10,7 +10,7 @@ import { confirmDialog } from '../../ui/dialog.js';
 import { checkField } from '../../ui/fields.js';
 import { toast } from '../../ui/toast.js';
 
-/** @typedef {Pick<Queue, 'messages_ready' | 'messages_unacknowledged' | 'messages_dlx' | 'consumers'>} Counts */
+/** @typedef {Pick<Queue, 'messages_ready' | 'messages_unacknowledged' | 'messages_dlx' | 'messages_scheduled' | 'consumers'>} Counts */
 
 /**
  * Returns the current counts, or undefined after reporting why there are none.
@@ -19,7 +19,8 @@ import { toast } from '../../ui/toast.js';
  * @returns {Promise<Counts | undefined>}
  */
 async function currentCounts({ signal }, target) {
-  const columns = 'messages_ready,messages_unacknowledged,messages_dlx,consumers';
+  const columns =
+    'messages_ready,messages_unacknowledged,messages_dlx,messages_scheduled,consumers';
   try {
     /** @type {Counts} */
     const counts = await get(target, { query: { columns }, signal });
@@ -39,7 +40,7 @@ export async function purgeDialog(page, vhost, name) {
   const target = path`api/queues/${vhost}/${name}`;
   const counts = await currentCounts(page, target);
   if (!counts) return;
-  const unacked = counts.messages_unacknowledged;
+  const { messages_unacknowledged: unacked, messages_scheduled: scheduled = 0 } = counts;
   confirmDialog({
     title: `Purge queue ${name}?`,
     submit: 'Purge',
@@ -49,6 +50,7 @@ export async function purgeDialog(page, vhost, name) {
         {},
         'This permanently removes ',
         h('strong', {}, plural(counts.messages_ready, 'ready message')),
+        scheduled > 0 && [' and ', h('strong', {}, plural(scheduled, 'scheduled message'))],
         ', and any that arrive before you confirm. Nothing is dead-lettered.',
       ),
       unacked > 0 && h('p', {}, `The queue keeps ${plural(unacked, 'unacknowledged message')}.`),
@@ -74,7 +76,7 @@ export async function deleteDialog(page, vhost, name, noun) {
   const counts = await currentCounts(page, target);
   if (!counts) return;
   const { messages_ready: ready, messages_unacknowledged: unacked, consumers } = counts;
-  const messages = ready + unacked + counts.messages_dlx;
+  const messages = ready + unacked + counts.messages_dlx + (counts.messages_scheduled ?? 0);
   const ifEmpty = checkField('Only if it has no messages', { value: messages === 0 });
   const ifUnused = checkField('Only if it has no consumers', { value: consumers === 0 });
   confirmDialog({

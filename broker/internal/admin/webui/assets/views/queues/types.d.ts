@@ -69,6 +69,8 @@ export interface QueueRow {
   effective_policy_definition: JsonObject;
   messages_ready: number;
   messages_unacknowledged: number;
+  /** Absent while the leader runs an older release. */
+  messages_scheduled?: number;
   /** Absent for a stream, and while the leader runs an older release. */
   oldest_ready_age_seconds?: number;
   consumers: number;
