@@ -144,7 +144,24 @@ func (s *Session) permitPublish(exchange, key string, properties []byte) error {
 		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - replacing or cancelling a delayed message needs "+
 			"feature level %d: upgrade every node and unset --max-feature-level", fsm.LevelWorkQueues)
 	}
+	if err == nil {
+		err = s.checkDelay(exchange, properties)
+	}
 	return err
+}
+
+// checkDelay refuses a message that its publisher means to delay, but that would be delivered at once.
+// A shovel only passes on what another broker has accepted.
+func (s *Session) checkDelay(exchange string, properties []byte) error {
+	text := convert.MalformedDelay(properties)
+	if text == nil || s.Client.protocol().OnlyForwards() {
+		return nil
+	}
+	if e, _ := s.FindExchange(exchange); e.Type != "x-delayed-message" && s.machine.VhostSettings(s.Vhost.Number).DelayByExchange {
+		return nil
+	}
+	return errorf(fsm.PreconditionFailed,
+		"PRECONDITION_FAILED - x-delay must be a number of milliseconds, such as 5000, not %.40q", text)
 }
 
 // traceRefusal returns err, and shows it in traces unless it is nil.

@@ -175,6 +175,9 @@ func (a *attachment) check(m *link.Publication) (*link.Answer, error) {
 		t.LimitsKeys, t.KeyPattern = true, access.KeyPattern(m.Exchange)
 	}
 	err := s.permit.Publish(m.Exchange, m.RoutingKey, m.Properties)
+	if err == nil {
+		err = s.checkDelay(m.Exchange, m.Properties)
+	}
 	a.traceCheck(m, t, err)
 	return &link.Answer{Target: t}, err
 }

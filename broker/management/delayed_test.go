@@ -182,3 +182,17 @@ func TestSubscriberDeletesOnlyItsOwnJobs(t *testing.T) {
 		w.root.Expect("GET", delayedPath+"?offset=10", "", 200, `"routing_key":"k.9"`)
 	})
 }
+
+func TestMalformedDelayIsRefusedOnlyWhereDelaysApply(t *testing.T) {
+	observe(t, func(t *testing.T, o observed) {
+		publish := func(exchange string, status int, want string) {
+			t.Helper()
+			o.api.Expect("POST", "/api/exchanges/%2F/"+exchange+"/publish", message("q", `{"headers":{"x-delay":"5s"}}`), status, want)
+		}
+		o.api.Must("PUT", "/api/exchanges/%2F/later", `{"type":"x-delayed-message","arguments":{"x-delayed-type":"direct"}}`)
+		publish("amq.direct", 400, "x-delay must be")
+		o.api.Must("PUT", "/api/vhosts/%2F", `{"delay_header":"delayed-exchanges"}`)
+		publish("amq.direct", 200, "routed")
+		publish("later", 400, "x-delay must be")
+	})
+}

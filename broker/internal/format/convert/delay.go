@@ -38,6 +38,19 @@ func UsesDelayID(properties amqp091.PropertyBytes) bool {
 	return IsCancellation(properties) || found && id.Tag != 'V' && delayed && (ms > 0 || !isNumber)
 }
 
+// MalformedDelay returns the value of x-delay if it is text that is not an integer, and otherwise nil.
+func MalformedDelay(properties amqp091.PropertyBytes) []byte {
+	if !bytes.Contains(properties, []byte(delayHeader)) {
+		return nil
+	}
+	delay, _ := properties.Headers().Lookup(delayHeader)
+	text, _ := delay.Text()
+	if _, err := strconv.ParseInt(string(text), 10, 64); err == nil || len(text) == 0 {
+		return nil
+	}
+	return text
+}
+
 // scheduledDelay returns the x-delay that replaces a message's own because of its annotations, or 0.
 // A positive x-delay comes first. A negative one only shows that an earlier delay is over.
 func scheduledDelay(m *amqp10.Message) uint64 {

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/permit"
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -91,11 +92,16 @@ func (s *Session) PermitPublish(m *broker.Publication) error {
 	if u := auth.ServiceUser(s.login); u != nil {
 		return s.askService(permit.HeldPublisher{Service: s.holder.service, User: u, Vhost: s.vhost.Name}, m)
 	}
-	if t, ok := s.targets.get(m.Exchange); ok && t.allowsKeys(m) && s.allowsUserID(&t, m) {
+	if t, ok := s.targets.get(m.Exchange); ok && t.allowsKeys(m) && s.allowsProperties(&t, m) {
 		return nil
 	}
 	_, err := s.check(m.Exchange, m.RoutingKey, m.Properties)
 	return err
+}
+
+// allowsProperties reports whether the leader need not see the properties of m before its publish.
+func (s *Session) allowsProperties(t *target, m *broker.Publication) bool {
+	return s.allowsUserID(t, m) && convert.MalformedDelay(m.Properties) == nil
 }
 
 func (s *Session) allowsUserID(t *target, m *broker.Publication) bool {
@@ -109,7 +115,7 @@ func (s *Session) askService(p permit.HeldPublisher, m *broker.Publication) erro
 		return s.reportRefusal(m, err)
 	}
 	t, ok := s.targets.get(m.Exchange)
-	if !ok || !s.allowsUserID(&t, m) {
+	if !ok || !s.allowsProperties(&t, m) {
 		a, err := s.check(m.Exchange, m.RoutingKey, m.Properties)
 		if err != nil {
 			return err
