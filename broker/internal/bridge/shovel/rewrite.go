@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/broker/internal/format/spec"
 	"github.com/warrenmq/warren/broker/internal/format/streamarg"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -22,6 +23,9 @@ var deliveryCountHeaders = [...]string{"x-delivery-count", "x-acquired-count"}
 type rewriter struct {
 	to  *spec.Destination
 	hop func() amqp091.Map // describes the shovel in forwardHeader
+	// moves is set if the source is a queue, whose messages have no other copy. From an exchange, the
+	// shovel gets copies of publishes.
+	moves bool
 }
 
 func (r *rewriter) apply(m *message) {
@@ -33,6 +37,9 @@ func (r *rewriter) apply(m *message) {
 		m.properties = withoutDeliveryCounts(m.properties, m.redelivered)
 	case to.Queue != "":
 		m.exchange, m.routingKey = "", to.Queue
+	}
+	if to.StreamCursor == "" && !to.KeepRoute {
+		m.properties = r.withoutInertHeaders(m.properties)
 	}
 	if to.Exchange != nil {
 		m.exchange = *to.Exchange
@@ -50,6 +57,18 @@ func (r *rewriter) apply(m *message) {
 		field, _ := amqp091.AppendField(nil, timestampHeader, time.Now().Unix()) // always encodes
 		m.properties = m.properties.AppendWithField(nil, field)
 	}
+}
+
+// withoutInertHeaders removes the headers that had no effect at the source, but for which a destination
+// would discard or refuse the message.
+func (r *rewriter) withoutInertHeaders(p amqp091.PropertyBytes) amqp091.PropertyBytes {
+	if r.moves && convert.IsCancellation(p) {
+		p = withoutHeader(p, "x-delay-cancel")
+	}
+	if convert.MalformedDelay(p) != nil {
+		p = withoutHeader(p, "x-delay")
+	}
+	return p
 }
 
 // withoutDeliveryCounts removes the headers that a quorum queue adds to a delivery, which would

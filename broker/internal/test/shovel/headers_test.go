@@ -78,22 +78,25 @@ func TestDelayDoesNotHideADeletedDestination(t *testing.T) {
 	})
 }
 
-// Other brokers store cancellations. Here the source gets one without a publish.
-func TestCancellationThatFindsNothingDoesNotStopAShovel(t *testing.T) {
-	onRoutes(t, []string{pull, push}, func(t *testing.T, r *route) {
+// Other brokers store cancellations, and delays that are no numbers. Here the source gets them
+// without a publish.
+func TestStoredCancellationAndMalformedDelayAreForwardedAsMessages(t *testing.T) {
+	onRoutes(t, everyRoute, func(t *testing.T, r *route) {
 		s, err := r.source.Leader().Broker().Operate(broker.Client{}, "/")
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer s.Close()
-		p := amqptest.Properties(t, withHeaders(amqp091.Map{"x-delay-cancel": "a"}))
-		if _, err := s.Enqueue(t.Context(), "in", []broker.Publication{{Properties: p}}); err != nil {
+		stored := []broker.Publication{
+			{Body: []byte("cancel"), Properties: amqptest.Properties(t, withHeaders(amqp091.Map{"x-delay-cancel": "a"}))},
+			{Body: []byte("soon"), Properties: amqptest.Properties(t, withHeaders(amqp091.Map{"x-delay": "soon"}))}}
+		if _, err := s.Enqueue(t.Context(), "in", stored); err != nil {
 			t.Fatal(err)
 		}
 		r.from.Fill("in", "after")
 		r.start()
-		r.home.awaitStatus(status{State: "running", Forwarded: 2})
-		expectQueue(t, r.to, "out", []string{"after"})
+		r.home.awaitStatus(status{State: "running", Forwarded: 3})
+		expectQueue(t, r.to, "out", []string{"cancel", "soon", "after"})
 	})
 }
 
