@@ -16,6 +16,8 @@ type answer struct {
 	queue   string       // that a SEND must reach, or ""
 	refusal *refusal     // nil after a success
 	known   bool
+
+	cancellation, cancelled bool // the SEND has x-delay-cancel, and has removed a message
 }
 
 func (a *answer) size() int {
@@ -61,6 +63,15 @@ func (q *answers) get(number uint64) answer {
 	return q.waiting[number-q.sent-1]
 }
 
+// markCancelled notes that an unresolved SEND was routed. For a cancellation, that means success.
+func (q *answers) markCancelled(number uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if number > q.sent {
+		q.waiting[number-q.sent-1].cancelled = true
+	}
+}
+
 // resolve records a frame's outcome, and sends the answers that are due. r is nil for a success, which
 // may be recorded repeatedly.
 func (q *answers) resolve(number uint64, r *refusal) {
@@ -78,7 +89,7 @@ func (q *answers) resolve(number uint64, r *refusal) {
 			a.refusal.about = a.receipt
 			q.writer.sendError(a.refusal)
 		} else if a.receipt.Name != "" {
-			q.writer.sendReceipt(a.receipt)
+			q.writer.sendReceipt(*a)
 		}
 		q.bytes -= a.size()
 		*a, q.waiting, q.sent = answer{}, q.waiting[1:], q.sent+1

@@ -210,7 +210,7 @@ func (n *connection) close(cause error, receipt frame.Header) {
 		}
 		n.sendError(r)
 	} else if cause == errDisconnected && receipt.Name != "" {
-		n.sendReceipt(receipt)
+		n.sendReceipt(answer{receipt: receipt})
 	}
 	n.Hangup(lingerTimeout)
 }

@@ -184,3 +184,13 @@ func TestStreams(t *testing.T) {
 		equal(c, c.connect().send(subscribe + "first x-stream-cursor:c").expect("2")[0].Get("x-stream-offset"), "2")
 	})
 }
+
+func TestReceiptSaysWhetherACancellationFoundAMessage(t *testing.T) {
+	run(t, func(c *cluster) {
+		k := c.connect()
+		k.send("SEND >q x-delay:2000 x-delay-id:1|m")
+		for _, want := range []string{"true", "false"} {
+			equal(c, k.send("SEND >q x-delay-cancel:1 receipt:r").expect("RECEIPT r")[0].Get("x-delay-cancelled"), want)
+		}
+	})
+}

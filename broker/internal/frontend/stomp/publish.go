@@ -49,13 +49,12 @@ func (n *connection) publish(f *frame.Frame) error {
 	if err = n.readBody(&m.Publication, f.Length); err != nil {
 		return refused(err)
 	}
-	a := answer{receipt: receiptOf(f)}
+	a := answer{receipt: receiptOf(f), cancellation: convert.IsCancellation(m.Properties)}
 	if q.Name != "" {
 		declare, receipt := n.declaration(q), a.receipt
 		n.channel.Do(len(q.Arguments), func() error { return attribute(declare(n.channel.Context()), receipt) })
 	}
-	if (d.prefix == toQueue || d.prefix == toExisting && (t != nil || a.receipt.Name != "")) &&
-		!convert.IsCancellation(m.Properties) {
+	if (d.prefix == toQueue || d.prefix == toExisting && (t != nil || a.receipt.Name != "")) && !a.cancellation {
 		a.queue = d.key
 	}
 	if t != nil {
@@ -111,6 +110,9 @@ func (n *connection) Confirm(token uint64, _ fsm.Code, routed bool) {
 		}
 	} else if token&frontend.Unconfirmed == 0 {
 		n.channel.CountConfirms(1, 0)
+		if routed {
+			n.answers.markCancelled(token &^ tokenFlags)
+		}
 	}
 	n.answers.resolve(token&^tokenFlags, r)
 }

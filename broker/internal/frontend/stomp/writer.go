@@ -1,6 +1,7 @@
 package stomp
 
 import (
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -46,8 +47,14 @@ func (w writer) sendHeartbeat() {
 	})
 }
 
-func (w writer) sendReceipt(id frame.Header) {
-	w.send(func(b []byte) []byte { return frame.AppendHeader(append(b, "RECEIPT\n"...), id.Name, id.Value) }, nil)
+func (w writer) sendReceipt(a answer) {
+	w.send(func(b []byte) []byte {
+		b = frame.AppendHeader(append(b, "RECEIPT\n"...), a.receipt.Name, a.receipt.Value)
+		if a.cancellation {
+			b = frame.AppendHeader(b, "x-delay-cancelled", strconv.FormatBool(a.cancelled))
+		}
+		return b
+	}, nil)
 }
 
 func (w writer) sendError(r *refusal) {
