@@ -129,11 +129,37 @@ func TestFullIndexWaitsForMessagesToLeave(t *testing.T) {
 	})
 }
 
+func TestIntervalsOfManyKeysFitBesideAFullVhost(t *testing.T) {
+	withWorkQueue(t, Config{}, nil, func(q *workQueue) {
+		const keys, limit = 4000, 1 << 20
+		indexes := &q.session.leadership.dispatchEnv.Indexes
+		indexes.Limit = limit
+		neighbour := indexes.NewShare("other")
+		neighbour.Resize(limit * 7 / 8)
+		q.setPolicy(amqp091.Map{"fair-key": "g", "delivery-rate-per-key": "1/h"})
+		for i := range keys {
+			q.flood(fmt.Sprint(i), 1)
+		}
+		q.consume(q.channel(1), Consumer{Queue: "q", AutoAck: true})
+		if n := len(q.received(5 * time.Minute)); n != keys {
+			q.t.Fatalf("got the messages of %d of %d keys", n, keys)
+		}
+		q.flood("0", 1)
+		q.flood("new", 1)
+		if n := len(q.received(50 * time.Minute)); n != 1 {
+			q.t.Errorf("got %d messages within the interval, want only that of the new key", n)
+		}
+		if n := len(q.received(15 * time.Minute)); n != 1 {
+			q.t.Errorf("got %d messages after the interval, want 1", n)
+		}
+	})
+}
+
 func TestIndexThatIsFullOfIntervalsIsAStall(t *testing.T) {
 	withWorkQueue(t, Config{}, nil, func(q *workQueue) {
 		q.session.leadership.dispatchEnv.Indexes.Limit = 0
 		q.setPolicy(amqp091.Map{"fair-key": "g", "delivery-rate-per-key": "1/h"})
-		const messages = 120
+		const messages = 2400
 		for i := range messages {
 			q.flood(fmt.Sprint(i), 1)
 		}

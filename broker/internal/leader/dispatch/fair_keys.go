@@ -80,6 +80,9 @@ func (d *Dispatcher) scanKeys() (n int) {
 		}
 	}
 	f.behind = d.env.Machine.HasMessageFrom(d.queue.Number, f.cursor)
+	if !d.index.Resize(f.Bytes()) {
+		f.Pack()
+	}
 	if !d.index.Resize(f.Bytes()) || !f.behind {
 		return n
 	}

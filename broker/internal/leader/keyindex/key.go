@@ -24,6 +24,7 @@ type key struct {
 	levels           []level // highest priority first; none is empty
 	waiting, unacked int32
 	spacing          fairshare.Spacing
+	idle             bool // see pack
 
 	in             *keyList // nil while the key has only unacknowledged messages
 	previous, next *key

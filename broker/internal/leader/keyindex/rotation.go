@@ -31,13 +31,19 @@ type Rotation struct {
 	// so they end in this order, give or take what a Spacing saves.
 	spaced  keyList
 	blocked keyList // keys that have reached MaxUnacked and have waiting messages
+
+	idle   int    // keys in spaced that have no messages
+	packs  []pack // oldest first
+	packed int    // keys in packs
 }
 
 // NewRotation returns an empty Rotation without limits.
 func NewRotation() *Rotation { return &Rotation{keys: map[ID]*key{}, unacked: map[uint64]*key{}} }
 
 // Bytes estimates the memory of the rotation.
-func (r *Rotation) Bytes() int { return r.bytes + unackedBytes*len(r.unacked) }
+func (r *Rotation) Bytes() int {
+	return r.bytes + unackedBytes*len(r.unacked) + packedKeyBytes*r.packed
+}
 
 // Len returns the number of waiting messages.
 func (r *Rotation) Len() int { return r.ready.messages + r.spaced.messages + r.blocked.messages }
@@ -49,6 +55,9 @@ func (r *Rotation) SetLimits(limits Limits, now time.Duration) {
 	}
 	afresh := limits.Interval != r.limits.Interval
 	r.limits = limits
+	if afresh {
+		r.packs, r.packed = nil, 0
+	}
 	for _, k := range r.keys {
 		if afresh {
 			k.spacing = fairshare.Spacing(now)
@@ -80,16 +89,19 @@ func (r *Rotation) AddUnacked(id ID, text string, sequence uint64, now time.Dura
 func (r *Rotation) keyOf(id ID, text string, now time.Duration) *key {
 	k := r.keys[id]
 	if k == nil {
-		k = &key{id: id, text: strings.Clone(text), spacing: fairshare.Spacing(now)}
+		k = &key{id: id, text: strings.Clone(text), spacing: fairshare.Spacing(max(now, r.packedUntil(id)))}
 		r.keys[id], r.bytes = k, r.bytes+keyBytes+len(text)
 	}
+	r.setIdle(k, false)
 	return k
 }
 
 // place moves a key to the list that matches its state, or forgets it.
 func (r *Rotation) place(k *key, now time.Duration) {
+	spaced := time.Duration(k.spacing) > now
+	r.setIdle(k, spaced && k.waiting+k.unacked == 0)
 	switch {
-	case time.Duration(k.spacing) > now:
+	case spaced:
 		k.moveTo(&r.spaced)
 	case k.waiting > 0 && r.limits.MaxUnacked > 0 && int(k.unacked) >= r.limits.MaxUnacked:
 		k.moveTo(&r.blocked)
@@ -98,15 +110,21 @@ func (r *Rotation) place(k *key, now time.Duration) {
 	case k.unacked > 0:
 		k.moveTo(nil)
 	default:
-		k.moveTo(nil)
-		r.peak = max(r.peak, len(r.keys)+len(r.unacked))
-		delete(r.keys, k.id)
-		r.bytes -= keyBytes + len(k.text)
+		r.forget(k)
 	}
+}
+
+func (r *Rotation) forget(k *key) {
+	r.setIdle(k, false)
+	k.moveTo(nil)
+	r.peak = max(r.peak, len(r.keys)+len(r.unacked))
+	delete(r.keys, k.id)
+	r.bytes -= keyBytes + len(k.text)
 }
 
 // Advance ends the intervals that are over.
 func (r *Rotation) Advance(now time.Duration) {
+	r.dropPacks(now)
 	for k := r.spaced.first; k != nil && time.Duration(k.spacing) <= now; k = r.spaced.first {
 		r.place(k, now)
 	}

@@ -25,7 +25,7 @@ type KeyInfo struct {
 
 // Summarize visits every key. It leaves Unscanned to the caller.
 func (r *Rotation) Summarize() *Summary {
-	s := &Summary{Keys: len(r.keys)}
+	s := &Summary{Keys: len(r.keys) + r.packed}
 	for _, k := range r.keys {
 		info := KeyInfo{Missing: k.id == ID{}, Waiting: int(k.waiting), Unacked: int(k.unacked)}
 		if !info.Missing {
@@ -45,7 +45,7 @@ func bySize(a, b KeyInfo) int {
 }
 
 // Spaced returns the number of keys whose interval is running.
-func (r *Rotation) Spaced() int { return r.spaced.keys }
+func (r *Rotation) Spaced() int { return r.spaced.keys + r.packed }
 
 // Withheld counts the keys that have reached a limit, and their waiting messages.
 type Withheld struct{ Keys, Messages int }
