@@ -59,6 +59,10 @@ func (d *Duties) DropAbandoned() {
 	m := d.Machine
 	before := d.Clock.Now() - d.AbandonedAfter.Milliseconds()
 	for _, n := range m.AbandonedQueues(before, DropStep) {
+		if q, _ := m.QueueByNumber(n); q.Messages > 0 {
+			d.Logger.Warn("deleting an auto-delete queue whose consumers have not returned", "vhost", q.Vhost,
+				"queue", q.Name, "messages", q.Messages)
+		}
 		d.System.Post(fsm.DeleteUnused{Queue: n, Since: before})
 	}
 }
