@@ -141,8 +141,9 @@ func (b *Broker) restore(ctx context.Context, id *auth.Identity, client Client, 
 	// Only the next leadership removes the expired messages.
 	s.Expired, s.Held = b.machine.CountExpired(b.machine.Clock()), b.machine.FeatureLevel() >= fsm.LevelHold
 	s.Removals, s.RemovalTime = l.duties.ReportHold()
-	b.log.Info("restore finished", "queues", x.Summary.Queues, "messages", x.Summary.Messages, "users", x.Summary.Users,
-		"expired", s.Expired)
+	b.log.Info("restore finished", "queues", x.Summary.Queues-x.Summary.ExclusiveQueues,
+		"messages", x.Summary.Messages-x.Summary.ExclusiveMessages, "users", x.Summary.Users, "expired", s.Expired,
+		"exclusive_messages", x.Summary.ExclusiveMessages)
 	return s, nil
 }
 

@@ -37,6 +37,10 @@ type ExportSummary struct {
 
 	Links     int  // shovels and federation upstreams
 	LinksHeld bool // a restore holds them even without FinishRestore.HoldLinks
+
+	// Of Queues and Messages, a restore drops these, because their connections do not return.
+	ExclusiveQueues   int
+	ExclusiveMessages uint64
 }
 
 // VerifyExport reads an export to the end and checks every record, every reference and the state
@@ -143,6 +147,9 @@ func summarize(i *image, queues []store.Queue) ExportSummary {
 	for n, q := range i.Queues {
 		if q.Name != "" && !q.Lingers {
 			s.Queues++
+		}
+		if q.Exclusive && !q.Lingers {
+			s.ExclusiveQueues, s.ExclusiveMessages = s.ExclusiveQueues+1, s.ExclusiveMessages+queues[n].Count
 		}
 		s.Messages, s.MessageBytes = s.Messages+queues[n].Count, s.MessageBytes+queues[n].Bytes
 	}

@@ -110,6 +110,7 @@ type restored struct {
 	HeldLinks int          `json:"held_links"` // shovels and federation upstreams
 	Expired   int          `json:"expired"`
 	Hold      *restoreHold `json:"hold,omitempty"`
+	Exclusive uint64       `json:"exclusive_messages,omitempty"` // dropped with their queues, and not in Messages
 }
 
 // restoreHold describes what the end of the hold removes.
@@ -130,7 +131,9 @@ type removal struct {
 }
 
 func describeRestore(r broker.Restored, o broker.RestoreOptions) restored {
-	response := restored{Index: r.Summary.Index, Queues: r.Summary.Queues, Messages: r.Summary.Messages, Expired: r.Expired}
+	s := &r.Summary
+	response := restored{Index: s.Index, Queues: s.Queues - s.ExclusiveQueues, Messages: s.Messages - s.ExclusiveMessages,
+		Exclusive: s.ExclusiveMessages, Expired: r.Expired}
 	if o.HoldLinks || r.Summary.LinksHeld {
 		response.HeldLinks = r.Summary.Links
 	}

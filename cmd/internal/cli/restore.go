@@ -126,7 +126,7 @@ func (c *restoreCommand) restoreFile(ctx context.Context, in *backupInput, std S
 	if _ = shown.Close(); err != nil {
 		return err
 	}
-	_ = printLine(messages, "restored %s: index %d of cluster %s, messages %d", in.name, h.Index, h.Cluster, h.Messages)
+	_ = printLine(messages, "restored %s: index %d of cluster %s, messages %d", in.name, h.Index, h.Cluster, restored.Messages)
 	noteHeldLinks(messages, restored)
 	noteRemovals(std.Err, restored)
 	return nil
@@ -171,6 +171,10 @@ func noteRemovals(w io.Writer, r adminapi.Restored) {
 	if r.Expired != nil && *r.Expired > 0 {
 		warn(w, fmt.Sprintf("%d messages expire at once, because their TTL has ended since the restored point; "+
 			"to keep them, restore into a new cluster with --continue-clock", *r.Expired))
+	}
+	if r.Exclusive > 0 {
+		warn(w, fmt.Sprintf("%d messages of exclusive queues were not restored, because those queues end with their "+
+			"connections; to get them, restore such a queue with --queue and --into", r.Exclusive))
 	}
 	h := r.Hold
 	if h == nil {

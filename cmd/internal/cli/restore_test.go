@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
@@ -55,4 +56,25 @@ func TestPromotionReplacesAClusterWithoutMessages(t *testing.T) {
 	if out := warren(t, "", on("list", "queues")...); strings.Contains(out, "early") || !strings.Contains(out, "orders") {
 		t.Errorf("want only the archive's queues, got:\n%s", out)
 	}
+}
+
+func TestRestoreDoesNotCountTheMessagesOfExclusiveQueues(t *testing.T) {
+	source, path := nodeWithQueue(t), filepath.Join(t.TempDir(), "backup")
+	conn, err := client.Dial(t.Context(), []string{source.native})
+	must(t, err)
+	defer conn.Close(t.Context())
+	ch, err := conn.Channel(t.Context())
+	must(t, err)
+	_, err = ch.DeclareQueue(t.Context(), client.Queue{Name: "private", Exclusive: true})
+	must(t, err)
+	warren(t, "1\n2\n", "publish", "", "private")
+	warren(t, "3\n", "publish", "", "q")
+	warren(t, "", "backup", "--to", path)
+
+	target := startNode(t, anyPorts(t.TempDir())...)
+	out := expectOutput(t, "restore --timeout 1m --from "+path+" --servers "+target.native, 0, ", messages 1\n")
+	if !strings.Contains(out, "2 messages of exclusive queues were not restored") {
+		t.Errorf("got %q, want a warning", out)
+	}
+	expectOutput(t, "restore --queue private --into saved --timeout 1m --from "+path+" --servers "+target.native, 0, "messages 2")
 }

@@ -120,8 +120,9 @@ func (o RestoreOptions) path() string {
 type Restored struct {
 	Messages  uint64 `json:"messages"`
 	HeldLinks int    `json:"held_links"`
-	Expired   *int   `json:"expired"` // nil from earlier releases
-	Hold      *Hold  `json:"hold"`    // nil if the cluster cannot hold messages for their consumers
+	Expired   *int   `json:"expired"`            // nil from earlier releases
+	Hold      *Hold  `json:"hold"`               // nil if the cluster cannot hold messages for their consumers
+	Exclusive uint64 `json:"exclusive_messages"` // dropped with their queues, and not in Messages
 }
 
 // Hold describes what the end of a restore's hold removes. Removals lists the largest of the
