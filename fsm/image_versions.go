@@ -89,6 +89,7 @@ type sectionV30 struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
+	Combinable   policy.CombinableImages
 	DelayIDLimit uint32
 	DelayOrigins [][]byte // one for each of workQueuesSection.DelayIDs
 }

@@ -43,7 +43,7 @@ func TestOnePolicyForEachQueue(t *testing.T) {
 	for range 2 {
 		got := w.policiesByObject()
 		for number, name := range want {
-			w.is("policies", got[number], [2]string{name, "cap"})
+			w.is("policies", got[number], [3]string{name, "", "cap"})
 		}
 		w.reload()
 	}

@@ -70,6 +70,7 @@ type VhostInfo struct {
 type Governed struct {
 	Policy, OperatorPolicy string // policy names; empty if none applies
 	Definition             []byte // effective settings, as a field table without its length prefix
+	SecondPolicy           string // a queue's other user policy, if one of the two has only keys of work queues
 }
 
 // ExchangeInfo describes an exchange.

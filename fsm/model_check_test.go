@@ -39,7 +39,11 @@ func (m *model) check(t *rapid.T, machine *Machine) {
 		want := QueueInfo{Number: q.number, Vhost: q.vhost.name, Name: q.name, Durable: q.durable, Exclusive: q.exclusive, AutoDelete: q.autoDelete,
 			Arguments: i.Arguments, Owner: q.owner, Messages: uint64(len(q.live)), FirstLive: q.last + 1, Next: q.last + 1, Mark: q.mark,
 			Limited: q.length >= 0 || q.bytes >= 0, Suspicion: q.redeliveryMark, HadConsumer: q.hadConsumer, InUse: q.inUse, Paused: q.paused, UnusedSince: q.since, Duplicates: q.window.refused,
-			Governed: Governed{q.policy, q.operator, i.Definition}}
+			Governed: Governed{q.policy, q.operator, i.Definition, q.secondPolicy}}
+		rules := machine.DeliveryRules(q.number)
+		if rules.MaxUnacked != q.delivery.MaxUnacked || rules.Interval != q.delivery.Interval {
+			bad("delivery rules", rules, q.delivery)
+		}
 		for _, x := range q.live {
 			want.MessageBytes += uint64(len(x.Body))
 			if x.claimed {
@@ -245,7 +249,8 @@ func advanceSeed(t *testing.T) {
 }
 
 // playAgainstModel returns a machine that has applied the history and keeps its messages in files.
-func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) *Machine {
+// The first entry includes setup.
+func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command, setup ...Command) *Machine {
 	m := newModel()
 	m.term = 1
 	var observed Applied
@@ -276,6 +281,9 @@ func playAgainstModel(t *rapid.T, reached *counters, draw func(drawer) Command) 
 		var topology []Command
 		if i == 0 && d.bool("town") {
 			topology = d.topology()
+		}
+		if i == 0 {
+			topology = append(topology, setup...)
 		}
 		for n := range len(topology) + drawn {
 			var c Command

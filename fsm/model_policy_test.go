@@ -1,10 +1,12 @@
 package fsm
 
 import (
+	"bytes"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 
@@ -17,7 +19,53 @@ import (
 // modelPolicy is a policy in the model.
 type modelPolicy struct {
 	PutPolicy
-	vhost *modelVhost
+	vhost      *modelVhost
+	combinable bool // created from feature.CombinedPolicies on
+}
+
+// drawnWork holds the definitions that have only keys of work queues, and drawnMixed has another too.
+var (
+	drawnWork  = [][]byte{encodeTable("max-unacked", int32(1)), encodeTable("max-unacked", int32(2)), encodeTable("delivery-rate", "1/s")}
+	drawnMixed = encodeTable("max-unacked", int32(3), "message-ttl", int64(20))
+)
+
+func isDrawnWork(definition []byte) bool {
+	return slices.ContainsFunc(drawnWork, func(d []byte) bool { return bytes.Equal(d, definition) })
+}
+
+func (p *modelPolicy) forWorkQueues() bool { return p.combinable && isDrawnWork(p.Definition) }
+
+func (p *modelPolicy) precedes(o *modelPolicy) bool {
+	return p.Priority > o.Priority || p.Priority == o.Priority && p.Name < o.Name
+}
+
+// TestPoliciesEqualModel is TestMachineEqualsModel with histories that mostly change policies, before
+// and after the level from which they combine.
+func TestPoliciesEqualModel(t *testing.T) {
+	draw := func(d drawer) Command {
+		switch drawOf(d, "step", 0, 0, 0, 0, 0, 0, 1, 1, 2) {
+		case 1:
+			return &PutQueue{Vhost: 1, Name: d.queueName(), Durable: true, Arguments: d.queueArguments()}
+		case 2:
+			return d.raise()
+		}
+		c := d.policy()
+		if put, ok := c.(*PutPolicy); ok && drawOf(d, "competing", true, true, false) {
+			put.Vhost, put.Pattern, put.ApplyTo = 1, "", "all"
+			if d.bool("work") {
+				put.Definition = drawOf(d, "keys", drawnWork...)
+			}
+		}
+		return c
+	}
+	setup := []Command{&PutQueue{Vhost: 1, Name: "q0", Durable: true}}
+	for level := range uint16(feature.CombinedPolicies - 1) {
+		setup = append(setup, &RaiseFeatureLevel{Level: level + 1})
+	}
+	for range scaled(1, 8) {
+		rapid.Check(t, func(t *rapid.T) { playAgainstModel(t, new(counters), draw, setup...) })
+		advanceSeed(t)
+	}
 }
 
 type drawnPolicy struct {
@@ -37,6 +85,10 @@ var drawnPolicies = []drawnPolicy{
 	{encodeTable("alternate-exchange", "amq.fanout"), -1, -1, -1, "", "amq.fanout", false},
 	{encodeTable("ha-mode", "all"), -1, -1, -1, "", "", true},
 	{drawnFresh, -1, -1, -1, "", "", false},
+	{drawnWork[0], -1, -1, -1, "", "", false},
+	{drawnWork[1], -1, -1, -1, "", "", false},
+	{drawnWork[2], -1, -1, -1, "", "", false},
+	{drawnMixed, 20, -1, -1, "", "", false},
 }
 
 func (d drawer) policy() Command {
@@ -62,10 +114,19 @@ func (m *model) putPolicy(c *PutPolicy) Result {
 	if at < 0 || c.Operator && !drawnPolicies[at].operator || c.Pattern == "[" || c.ApplyTo == "odd" {
 		return Result{Code: PreconditionFailed}
 	}
+	if m.featureLevel < feature.WorkQueues && (isDrawnWork(c.Definition) || bytes.Equal(c.Definition, drawnMixed)) {
+		return Result{Code: PreconditionFailed}
+	}
+	combinable := m.featureLevel >= feature.CombinedPolicies
+	for _, p := range m.policies {
+		if p.vhost == v && p.Operator == c.Operator && p.Name == c.Name {
+			combinable = p.combinable
+		}
+	}
 	before := len(m.policies)
 	m.removePolicy(v, c.Operator, c.Name)
 	r := Result{Created: len(m.policies) == before}
-	m.policies = append(m.policies, &modelPolicy{*c, v})
+	m.policies = append(m.policies, &modelPolicy{*c, v, combinable})
 	m.applyPolicies()
 	return r
 }
@@ -86,13 +147,17 @@ func (m *model) deletePolicy(c *DeletePolicy) Result {
 	return Result{}
 }
 
-// matchPolicy returns the user or operator policy that applies to a name, or nil.
-func (m *model) matchPolicy(v *modelVhost, operator bool, name string, kinds ...string) (best *modelPolicy) {
+// matchPolicy returns the ordinary or operator policy that applies to a name, or nil.
+func (m *model) matchPolicy(v *modelVhost, operator bool, name string, kinds ...string) *modelPolicy {
+	return m.matchAmong(func(p *modelPolicy) bool { return p.Operator == operator && !p.forWorkQueues() }, v, name, kinds...)
+}
+
+func (m *model) matchAmong(competes func(*modelPolicy) bool, v *modelVhost, name string, kinds ...string) (best *modelPolicy) {
 	for _, p := range m.policies {
-		if p.vhost != v || p.Operator != operator || !slices.Contains(kinds, p.ApplyTo) || !regexp.MustCompile(p.Pattern).MatchString(name) {
+		if p.vhost != v || !competes(p) || !slices.Contains(kinds, p.ApplyTo) || !regexp.MustCompile(p.Pattern).MatchString(name) {
 			continue
 		}
-		if best == nil || p.Priority > best.Priority || p.Priority == best.Priority && p.Name < best.Name {
+		if best == nil || p.precedes(best) {
 			best = p
 		}
 	}
@@ -138,8 +203,6 @@ func (m *model) configureQueue(q *modelQueue) {
 		}
 		if operator {
 			q.operator = p.Name
-		} else {
-			q.policy = p.Name
 		}
 		for _, d := range drawnPolicies {
 			if string(d.definition) == string(p.Definition) {
@@ -151,6 +214,8 @@ func (m *model) configureQueue(q *modelQueue) {
 			}
 		}
 	}
+	q.combine(m.matchPolicy(q.vhost, false, q.name, "all", "queues", kind),
+		m.matchAmong((*modelPolicy).forWorkQueues, q.vhost, q.name, "all", "queues", kind))
 	for i := range q.live {
 		if m.featureLevel < feature.EarlierTTL {
 			q.live[i].ttl = q.ttl
@@ -160,6 +225,26 @@ func (m *model) configureQueue(q *modelQueue) {
 	q.keep = q.dead && strings.Contains(string(q.arguments), "at-least-once") && q.overflow == "reject-publish"
 	if q.expires > 0 && q.expires != before && !q.inUse {
 		q.since = m.clock
+	}
+}
+
+// combine names a queue's user policies, either of which may be nil, and derives its delivery rules.
+func (q *modelQueue) combine(ordinary, work *modelPolicy) {
+	both := slices.DeleteFunc([]*modelPolicy{ordinary, work}, func(p *modelPolicy) bool { return p == nil })
+	if len(both) == 2 && ordinary.precedes(work) {
+		slices.Reverse(both)
+	}
+	q.policy, q.secondPolicy, q.delivery = "", "", DeliveryRules{}
+	for _, p := range both { // the last one takes precedence
+		q.policy, q.secondPolicy = p.Name, q.policy
+		fields, _ := table.Parse(p.Definition, nil)
+		if f := table.Find(fields, "max-unacked"); f != nil {
+			n, _ := f.Integer()
+			q.delivery.MaxUnacked = int(n)
+		}
+		if table.Find(fields, "delivery-rate") != nil {
+			q.delivery.Interval = 1e9
+		}
 	}
 }
 
@@ -190,7 +275,7 @@ func checkRules(t *rapid.T, s *state) {
 		set := &arguments.Settings{}
 		set.Arguments, _ = table.Parse(q.arguments, nil)
 		set.Policy = s.policySettingsFor(q, set.Arguments).Fields
-		if !reflect.DeepEqual(q.policies, g) || q.rules != set.Rules() || (s.expiring[q.number] == q) != (q.rules.Expires > 0) {
+		if !reflect.DeepEqual(q.policies, g) || !reflect.DeepEqual(q.rules, set.Rules()) || (s.expiring[q.number] == q) != (q.rules.Expires > 0) {
 			t.Fatalf("queue %s has %+v, %+v; want %+v, %+v", q.name, q.policies, q.rules, g, set.Rules())
 		}
 	}

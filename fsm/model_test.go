@@ -67,7 +67,8 @@ type modelQueue struct {
 	durable, exclusive, autoDelete, keepAll bool
 	expires                                 int64 // x-expires in ms; -1 means never
 	retry                                   bool  // retry after 10, 20, 40, 70 ms
-	policy, operator                        string
+	policy, secondPolicy, operator          string
+	delivery                                DeliveryRules
 	arguments                               []byte
 	owner                                   Session
 	mark, redeliveryMark, last              uint64

@@ -179,8 +179,8 @@ func (m *Machine) PolicyWarnings(vhost string, definition []byte) []string {
 
 // governedBy describes an object's policies, of which the given definition acts on it.
 func governedBy(g *policy.Effective, definition []byte) Governed {
-	user, operator := g.Names()
-	return Governed{Policy: user, OperatorPolicy: operator, Definition: definition}
+	first, second, operator := g.Names()
+	return Governed{Policy: first, OperatorPolicy: operator, Definition: definition, SecondPolicy: second}
 }
 
 // noteFederated advances a version and reports changed parameters, if the policy federates its objects.

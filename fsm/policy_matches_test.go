@@ -16,8 +16,9 @@ func costlyPattern(digit int) string { return fmt.Sprintf(`(?!y)(?:zz){0,200}%d`
 func longName(n int) string { return fmt.Sprintf("%120d", n) }
 
 var (
-	maxLengthOne = []byte("\x0amax-lengthI\x00\x00\x00\x01") // streams pass over it
-	maxBytesOne  = []byte("\x10max-length-bytesI\x00\x00\x00\x01")
+	maxLengthOne  = []byte("\x0amax-lengthI\x00\x00\x00\x01") // streams pass over it
+	maxBytesOne   = []byte("\x10max-length-bytesI\x00\x00\x00\x01")
+	maxUnackedOne = []byte("\x0bmax-unackedI\x00\x00\x00\x01")
 )
 
 func (w *harness) matched(c Command) Command {
@@ -27,20 +28,24 @@ func (w *harness) matched(c Command) Command {
 	return c
 }
 
-func (w *harness) policiesByObject() map[uint64][2]string {
-	all, v := map[uint64][2]string{}, stateOf(w.Machine).vhosts[1]
+func (w *harness) policiesByObject() map[uint64][3]string {
+	all, v := map[uint64][3]string{}, stateOf(w.Machine).vhosts[1]
 	for o := range stateOf(w.Machine).governed(v).All {
-		user, operator := o.Policies.Names()
-		all[o.Number] = [2]string{user, operator}
+		first, second, operator := o.Policies.Names()
+		all[o.Number] = [3]string{first, second, operator}
 	}
 	return all
 }
 
 // Some commands are matched before their predecessor is applied, which makes the matches stale.
 func TestMatchedHasTheEffectOfItsCommand(t *testing.T) {
-	for seed := range uint64(5) {
+	for seed := range uint64(10) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		plain, fast := newHarnessAt(t, feature.Matched), newHarnessAt(t, feature.Matched)
+		level, definitions := uint16(feature.Matched), [][]byte{maxLengthOne, maxBytesOne}
+		if seed%2 == 1 {
+			level, definitions = feature.CombinedPolicies, append(definitions, maxUnackedOne, maxUnackedOne)
+		}
+		plain, fast := newHarnessAt(t, level), newHarnessAt(t, level)
 		generate := func() Command {
 			name, policy, operator := longName(random.IntN(30)), fmt.Sprint(random.IntN(4)), random.IntN(3) == 0
 			switch random.IntN(6) {
@@ -55,7 +60,7 @@ func TestMatchedHasTheEffectOfItsCommand(t *testing.T) {
 				return DeletePolicy{Vhost: 1, Name: policy, Operator: operator}
 			}
 			return PutPolicy{Vhost: 1, Name: policy, Operator: operator, Pattern: costlyPattern(random.IntN(3)),
-				Priority: random.Int64N(3), Definition: [][]byte{maxLengthOne, maxBytesOne}[random.IntN(2)],
+				Priority: random.Int64N(3), Definition: definitions[random.IntN(len(definitions))],
 				ApplyTo: []string{"all", "queues", "quorum_queues", "streams", "exchanges"}[random.IntN(5)]}
 		}
 		for step := range 80 {
@@ -94,7 +99,7 @@ func TestApplyAndRestoreDoNotMatchAgain(t *testing.T) {
 	}
 	w.reload()
 	for number, names := range w.policiesByObject() {
-		w.is(fmt.Sprint("policies of object ", number), names, [2]string{})
+		w.is(fmt.Sprint("policies of object ", number), names, [3]string{})
 	}
 }
 

@@ -97,7 +97,7 @@ type tablesView struct {
 func (t *tables) view(i *image) tablesView {
 	i.v5.Parameters, i.v11.Shovels, i.federation.Upstreams = t.parameters.View()
 	i.linkHold.LinksHeld = t.parameters.LinksHeld()
-	i.Policies, i.keptPolicies.Kept = t.policies.View()
+	i.Policies, i.keptPolicies.Kept, i.v30.Combinable = t.policies.View()
 	i.sessions, i.Uploads, i.scale = t.records.view(), t.uploads.View(), t.scale
 	i.v30.DelayIDLimit = t.delayIDs.Limit
 	return tablesView{t.access.View(), t.dedup.View(), t.producers.View(), t.annotations.View(), t.failures.View(),
@@ -131,7 +131,7 @@ func (t *tables) loadBeforeTopology(i *image) error {
 	if err := t.parameters.Load(i.v5.Parameters, i.v11.Shovels, i.federation.Upstreams); err != nil {
 		return err
 	}
-	return t.policies.Load(i.Policies, i.keptPolicies.Kept, i.v3.FeatureLevel)
+	return t.policies.Load(i.Policies, i.keptPolicies.Kept, i.v30.Combinable, i.v3.FeatureLevel)
 }
 
 // loadAfterTopology loads the other tables, once the exchanges and queues exist.
@@ -157,6 +157,7 @@ func (s *state) loadAfterTopology(i *image) error {
 // checkTables validates what loading the tables of a backup would not.
 func (c *imageCheck) checkTables() {
 	c.Policies.Check(&c.Report)
+	c.v30.Combinable.Check(&c.Report)
 	c.Windows.Check(&c.Report)
 	c.keptPolicies.Kept.Check(&c.Report, c.LastNumber)
 	c.checkProducers()
@@ -170,6 +171,7 @@ func (i *image) renumberTables(base, userBase uint64) {
 	i.federation.Upstreams.Renumber(base)
 	i.Policies.Renumber(base)
 	i.keptPolicies.Kept.Renumber(base)
+	i.v30.Combinable.Renumber(base)
 	i.Windows.Renumber(base)
 	for n, vhost := range i.v11.ProducerVhosts {
 		if vhost != producer.Unscoped {

@@ -123,6 +123,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkHeld(t, n, level)
 	checkEarlierTTL(t, n, level)
 	checkDefaultDeliveryLimit(t, n, level)
+	checkCombinedPolicies(t, n.Machine(), level)
 	checkVhostSetup(t, n.Machine(), level)
 	checkWorkQueues(t, n, level)
 	checkRestoredBodies(t, n, level)

@@ -63,6 +63,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	writeEarlierTTL(t, w)
 	writeDefaultDeliveryLimit(t, w)
 	writeVhostSetup(t, w, v)
+	writeCombinedPolicies(t, w)
 	writeWorkQueues(t, w, v)
 	writeAnnotations(t, w, v)
 	writeRequeues(t, w, v)

@@ -40,6 +40,30 @@ func (all Definition) ForStream() (kept Definition) {
 	return kept
 }
 
+// IsWorkQueueKey reports whether a policy key belongs to work queues.
+func IsWorkQueueKey(name string) bool {
+	k := findPolicyKey(name)
+	return k != nil && k.scope == forWorkQueues
+}
+
+// OnlyForWorkQueues reports whether all of a policy's settings belong to work queues.
+func OnlyForWorkQueues(fields []table.Field) bool {
+	return !slices.ContainsFunc(fields, func(f table.Field) bool { return !IsWorkQueueKey(f.Name) })
+}
+
+// CombineDefinitions merges the definitions of two user policies. first decides a key that both set.
+func CombineDefinitions(first, second []byte) []byte {
+	preferred, _ := table.Parse(first, nil)
+	others, _ := table.Parse(second, nil)
+	combined := slices.Clone(first)
+	for i := range others {
+		if table.Find(preferred, others[i].Name) == nil {
+			combined = others[i].Append(combined)
+		}
+	}
+	return table.Sorted(combined)
+}
+
 // MergeDefinitions merges the definitions of a user policy and an operator policy.
 func MergeDefinitions(user, operator []byte) (merged []byte) {
 	fields, _ := table.Parse(user, nil)

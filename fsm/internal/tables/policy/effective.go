@@ -1,47 +1,67 @@
 package policy
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
-// policyPair is a user policy and an operator policy, either of which may be nil.
-type policyPair struct{ user, operator *Policy }
+// class is a group of policies that compete with each other. One of each class can apply to an object.
+type class uint8
+
+const (
+	ordinaryClass  class = iota
+	workQueueClass       // user policies that have only keys of work queues; see Policy.combinable
+	operatorClass
+	classes
+)
+
+// selection holds an object's policy of each class, or nil.
+type selection [classes]*Policy
+
+// users returns the user policies in order of precedence. second is nil unless there are two.
+func (s selection) users() (first, second *Policy) {
+	first, second = s[ordinaryClass], s[workQueueClass]
+	if first == nil || second != nil && second.compare(first) < 0 {
+		return second, first
+	}
+	return first, second
+}
 
 // Effective holds the policies that apply to a queue or an exchange. It is immutable and shared by
 // all objects with the same policies. A nil pointer means that none applies.
 type Effective struct {
-	policyPair
+	selection            selection
 	arguments.Definition                      // the merged definitions
 	Classic              arguments.Definition // without the settings that are meant for quorum queues
 	Federates            bool
 }
 
-func (g *Effective) pair() policyPair {
+func (g *Effective) selected() selection {
 	if g == nil {
-		return policyPair{}
+		return selection{}
 	}
-	return g.policyPair
+	return g.selection
 }
 
-// Names returns the names of the user policy and of the operator policy, or "" for none.
-func (g *Effective) Names() (user, operator string) {
-	if p := g.pair().user; p != nil {
-		user = p.name
+// Names returns the names of the user policies, in order of precedence, and of the operator policy.
+// A name is "" for none.
+func (g *Effective) Names() (first, second, operator string) {
+	name := func(p *Policy) string {
+		if p == nil {
+			return ""
+		}
+		return p.name
 	}
-	if p := g.pair().operator; p != nil {
-		operator = p.name
-	}
-	return user, operator
+	a, b := g.selected().users()
+	return name(a), name(b), name(g.selected()[operatorClass])
 }
 
 // KeepStream makes the policies apply to a stream although they have keys for queues. Streams must
 // be kept in ascending order of number, and Table.Refresh must follow.
 func (g *Effective) KeepStream(number uint64) {
-	for _, p := range []*Policy{g.user, g.operator} {
+	for _, p := range g.selection {
 		if p != nil && p.kinds&ToStreams == 0 {
 			p.keptStreams = append(p.keptStreams, number)
 		}
@@ -58,7 +78,7 @@ func (g *Effective) Settings() arguments.Definition {
 
 // Match returns the effective policy of one of the vhost's queues or exchanges.
 func (s *Set) Match(o Target) *Effective {
-	return s.merge(policyPair{s.lists.user.first(o), s.lists.operator.first(o)})
+	return s.merge(s.lists.match(o))
 }
 
 // Initial returns the effective policy of an object that is being declared or loaded.
@@ -69,52 +89,54 @@ func (s *Set) Initial(number uint64, o Target) *Effective {
 	if s.matched.Upto == 0 {
 		number = uint64(o.Kind)
 	}
-	return s.merge(s.lists.lookup(s.matched.Matches, number, policyPair{}))
+	return s.merge(s.lists.lookup(s.matched.Matches, number, selection{}))
 }
 
-// merge merges a pair of the vhost's policies, the first time that it is needed.
-func (s *Set) merge(pair policyPair) *Effective {
-	if pair == (policyPair{}) {
+// merge merges a selection of the vhost's policies, the first time that it is needed.
+func (s *Set) merge(selected selection) *Effective {
+	if selected == (selection{}) {
 		return nil
 	}
-	g := s.effective[pair]
+	g := s.effective[selected]
 	if g != nil {
 		return g
 	}
-	g = &Effective{policyPair: pair}
-	switch {
-	case pair.operator == nil:
-		g.Encoded = pair.user.definition
-	case pair.user == nil:
-		g.Encoded = pair.operator.definition
-	default:
-		g.Encoded = arguments.MergeDefinitions(pair.user.definition, pair.operator.definition)
+	g = &Effective{selection: selected}
+	first, second := selected.users()
+	if first != nil {
+		g.Encoded = first.definition
+	}
+	if second != nil {
+		g.Encoded = arguments.CombineDefinitions(first.definition, second.definition)
+	}
+	if operator := selected[operatorClass]; operator != nil && first == nil {
+		g.Encoded = operator.definition
+	} else if operator != nil {
+		g.Encoded = arguments.MergeDefinitions(g.Encoded, operator.definition)
 	}
 	g.Fields, _ = table.Parse(g.Encoded, nil)
 	g.Classic, g.Federates = g.ForClassicQueue(false), slices.ContainsFunc(g.Fields, arguments.IsFederationKey)
-	s.effective[pair] = g
+	s.effective[selected] = g
 	return g
 }
 
 // Change is the replacement of one of a vhost's policies.
 type Change struct {
 	set           *Set
-	operator      bool
 	before, after *Policy // before is nil for a new policy, and after for a deleted one
-	successors    list    // the policies that may select an object that had before
+	successors    list    // the policies of its class that may select an object that had before
 	sameSelection bool    // after takes the place of before for the same objects
 }
 
 // newChange describes a change that has already been made in all.
-func newChange(all list, before, after *Policy) Change {
-	p := cmp.Or(before, after)
-	c := Change{set: p.set, operator: p.operator, before: before, after: after}
+func (s *Set) newChange(all lists, before, after *Policy) Change {
+	c := Change{set: s, before: before, after: after}
 	if before == nil {
 		return c
 	}
-	c.sameSelection = after != nil && after.pattern == before.pattern && after.kinds == before.kinds &&
-		after.applyTo == before.applyTo && after.priority >= before.priority
-	for _, other := range all {
+	c.sameSelection = after != nil && after.class == before.class && after.pattern == before.pattern &&
+		after.kinds == before.kinds && after.applyTo == before.applyTo && after.priority >= before.priority
+	for _, other := range all[before.class] {
 		if other == after || other.compare(before) > 0 { // the rest would have taken precedence
 			c.successors = append(c.successors, other)
 		}
@@ -125,32 +147,36 @@ func newChange(all list, before, after *Policy) Change {
 // After returns an object's effective policy after the change. It is g, the one so far, if the
 // change does not affect the object.
 func (c *Change) After(g *Effective, number uint64, o Target) *Effective {
-	s, pair := c.set, g.pair()
+	s, selected := c.set, g.selected()
 	if s.matched != nil && number <= s.matched.Upto {
-		pair = s.lists.lookup(s.matched.Matches, number, pair)
+		selected = s.lists.lookup(s.matched.Matches, number, selected)
 	} else {
-		pair = c.rematch(pair, o)
+		selected = c.rematch(selected, o)
 	}
-	if pair == g.pair() {
+	if selected == g.selected() {
 		return g
 	}
-	return s.merge(pair)
+	return s.merge(selected)
 }
 
 // rematch returns the policies that apply to o after the change, given those that applied so far. It
 // needs no lock.
-func (c *Change) rematch(pair policyPair, o Target) policyPair {
-	one := &pair.user
-	if c.operator {
-		one = &pair.operator
+func (c *Change) rematch(selected selection, o Target) selection {
+	before, after := c.before, c.after
+	if before != nil && selected[before.class] == before {
+		if c.sameSelection {
+			selected[before.class] = after
+		} else {
+			selected[before.class] = c.successors.first(o)
+		}
+		if after == nil || after.class == before.class {
+			return selected
+		}
 	}
-	switch had := c.before != nil && *one == c.before; {
-	case had && c.sameSelection:
-		*one = c.after
-	case had:
-		*one = c.successors.first(o)
-	case c.after != nil && (*one == nil || c.after.compare(*one) < 0) && (list{c.after}).first(o) != nil:
-		*one = c.after
+	if after != nil {
+		if rival := selected[after.class]; (rival == nil || after.compare(rival) < 0) && (list{after}).first(o) != nil {
+			selected[after.class] = after
+		}
 	}
-	return pair
+	return selected
 }

@@ -42,6 +42,17 @@ type KeptImage struct {
 	Streams  []uint64
 }
 
+// CombinableImages names the user policies that were created from feature.CombinedPolicies on.
+type CombinableImages []CombinableImage
+
+type CombinableImage struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	Vhost  uint64
+	Policy string
+}
+
 // MatchesImage holds the policies of all objects of a vhost.
 type MatchesImage struct {
 	//lint:ignore U1000 msgpack reads its tag
@@ -59,7 +70,7 @@ func (s *Set) Matches(objects Objects) (_ MatchesImage, costly bool) {
 	var matches []objectMatch
 	for o := range objects.All {
 		if o.Policies != nil {
-			matches = append(matches, objectMatch{o.Number, o.Policies.pair()})
+			matches = append(matches, objectMatch{o.Number, o.Policies.selected()})
 		}
 	}
 	return MatchesImage{Vhost: s.number, Matches: s.lists.pack(matches)}, true
@@ -80,7 +91,7 @@ func (t *Table) UseMatches(images []MatchesImage) (end func()) {
 }
 
 // View returns the policies in no order. The results share only immutable data with the table.
-func (t *Table) View() (all Images, kept KeptImages) {
+func (t *Table) View() (all Images, kept KeptImages, combinable CombinableImages) {
 	for number, s := range t.sets {
 		for _, p := range s.All() {
 			all = append(all, Image{Vhost: number, Operator: p.operator, Name: p.name, Pattern: p.pattern,
@@ -88,14 +99,22 @@ func (t *Table) View() (all Images, kept KeptImages) {
 			if len(p.keptStreams) > 0 {
 				kept = append(kept, KeptImage{Vhost: number, Operator: p.operator, Policy: p.name, Streams: p.keptStreams})
 			}
+			if p.combinable {
+				combinable = append(combinable, CombinableImage{Vhost: number, Policy: p.name})
+			}
 		}
 	}
 	slices.SortStableFunc(kept, func(a, b KeptImage) int { return cmp.Compare(a.Vhost, b.Vhost) })
-	return all, kept
+	slices.SortStableFunc(combinable, func(a, b CombinableImage) int { return cmp.Compare(a.Vhost, b.Vhost) })
+	return all, kept, combinable
 }
 
 // Load adds the policies of a snapshot to the sets of their vhosts.
-func (t *Table) Load(all Images, kept KeptImages, level uint16) error {
+func (t *Table) Load(all Images, kept KeptImages, combinable CombinableImages, level uint16) error {
+	unclaimed := make(map[CombinableImage]bool, len(combinable))
+	for _, c := range combinable {
+		unclaimed[c] = true
+	}
 	for _, i := range all {
 		s := t.sets[i.Vhost]
 		matches, reason := t.compile(i.Pattern, level)
@@ -105,8 +124,15 @@ func (t *Table) Load(all Images, kept KeptImages, level uint16) error {
 		}
 		p := &Policy{set: s, operator: i.Operator, name: i.Name, pattern: i.Pattern, applyTo: i.ApplyTo,
 			priority: i.Priority, definition: i.Definition, matches: matches}
+		if key := (CombinableImage{Vhost: i.Vhost, Policy: i.Name}); !i.Operator && unclaimed[key] {
+			p.combinable = true
+			delete(unclaimed, key)
+		}
 		p.derive(level)
 		s.Replace(nil, p)
+	}
+	if len(unclaimed) > 0 {
+		return fmt.Errorf("%w: %d combinable policies do not exist", store.ErrManifest, len(unclaimed))
 	}
 	for _, k := range kept {
 		var p *Policy
@@ -138,6 +164,13 @@ func (all Images) Check(c *imagecheck.Report) {
 	}
 }
 
+// Check validates the list of a backup. Load refuses names that do not exist.
+func (all CombinableImages) Check(c *imagecheck.Report) {
+	for _, p := range all {
+		c.Unique("combinable policy", p.Vhost, p.Policy)
+	}
+}
+
 // Check validates the streams of a backup whose highest object number is last.
 func (kept KeptImages) Check(c *imagecheck.Report, last uint64) {
 	for _, k := range kept {
@@ -147,6 +180,13 @@ func (kept KeptImages) Check(c *imagecheck.Report, last uint64) {
 
 // Renumber adds base to the numbers of vhosts.
 func (all Images) Renumber(base uint64) {
+	for n := range all {
+		all[n].Vhost += base
+	}
+}
+
+// Renumber adds base to the numbers of vhosts.
+func (all CombinableImages) Renumber(base uint64) {
 	for n := range all {
 		all[n].Vhost += base
 	}

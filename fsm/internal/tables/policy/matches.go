@@ -23,66 +23,92 @@ const (
 )
 
 // matchList holds the policies of some objects, sorted. Each element packs an object's number and
-// the positions of its user and operator policy. If the lists are wide, an object has two elements:
-// its number, and both positions.
+// the positions of its ordinary and operator policy. If the lists are wide, an object has two
+// elements: its number, and both positions. If the vhost has policies for work queues, the position
+// of that policy follows in a further element.
 type matchList []uint64
 
 // objectMatch is the unpacked form of an object in a matchList.
 type objectMatch struct {
-	number uint64
-	pair   policyPair
+	number   uint64
+	selected selection
 }
 
-// lists holds a vhost's user policies and its operator policies.
-type lists struct{ user, operator list }
+// lists holds a vhost's policies by class.
+type lists [classes]list
 
-func (l *lists) of(operator bool) *list {
-	if operator {
-		return &l.operator
+func (l *lists) clone() (c lists) {
+	for class := range l {
+		c[class] = slices.Clone(l[class])
 	}
-	return &l.user
+	return c
 }
 
-func (l lists) clone() lists {
-	return lists{slices.Clone(l.user), slices.Clone(l.operator)}
+func (l *lists) len() int {
+	return len(l[ordinaryClass]) + len(l[workQueueClass]) + len(l[operatorClass])
 }
 
-func (l lists) len() int { return len(l.user) + len(l.operator) }
+// replace removes before and inserts after. Either may be nil.
+func (l *lists) replace(before, after *Policy) {
+	if before != nil {
+		l[before.class].remove(before)
+	}
+	if after != nil {
+		l[after.class].insert(after)
+	}
+}
+
+func (l *lists) match(o Target) (selected selection) {
+	for class := range l {
+		selected[class] = l[class].first(o)
+	}
+	return selected
+}
 
 // wide reports whether positions exceed positionBits, which they can from feature.LargePolicies on.
-func (l lists) wide() bool { return max(len(l.user), len(l.operator)) >= 1<<positionBits }
+func (l *lists) wide() bool {
+	return max(len(l[ordinaryClass]), len(l[operatorClass])) >= 1<<positionBits
+}
 
-func (l lists) pack(matches []objectMatch) (packed matchList) {
+func (l *lists) pack(matches []objectMatch) (packed matchList) {
 	slices.SortFunc(matches, func(a, b objectMatch) int { return cmp.Compare(a.number, b.number) })
 	for _, m := range matches {
-		user, operator := l.user.position(m.pair.user), l.operator.position(m.pair.operator)
+		position := func(c class) uint64 { return l[c].position(m.selected[c]) }
+		user, operator := position(ordinaryClass), position(operatorClass)
 		if l.wide() {
 			packed = append(packed, m.number, user<<32|operator)
 		} else {
 			packed = append(packed, (m.number<<positionBits|user)<<positionBits|operator)
+		}
+		if len(l[workQueueClass]) > 0 {
+			packed = append(packed, position(workQueueClass))
 		}
 	}
 	return packed
 }
 
 // lookup returns the listed policies of an object, or otherwise if it is not listed.
-func (l lists) lookup(packed matchList, number uint64, otherwise policyPair) policyPair {
-	elements, numberShift, bits := 1, 2*positionBits, positionBits
+func (l *lists) lookup(packed matchList, number uint64, otherwise selection) (selected selection) {
+	positionsAt, numberShift, bits := 0, 2*positionBits, positionBits
 	if l.wide() {
-		elements, numberShift, bits = 2, 0, 32
+		positionsAt, numberShift, bits = 1, 0, 32
 	}
+	elements := positionsAt + 1 + min(len(l[workQueueClass]), 1)
 	i, found := sort.Find(len(packed)/elements, func(i int) int { return cmp.Compare(number, packed[i*elements]>>numberShift) })
 	if !found {
 		return otherwise
 	}
-	positions, mask := packed[(i+1)*elements-1], uint64(1)<<bits-1
-	return policyPair{l.user.at(positions >> bits & mask), l.operator.at(positions & mask)}
+	positions, mask := packed[i*elements+positionsAt], uint64(1)<<bits-1
+	selected[ordinaryClass] = l[ordinaryClass].at(positions >> bits & mask)
+	selected[operatorClass] = l[operatorClass].at(positions & mask)
+	selected[workQueueClass] = l[workQueueClass].at(packed[(i+1)*elements-1]) // nil if the list is empty
+	return selected
 }
 
 // Steps bounds the work of matching a name against all policies.
 func (s *Set) Steps(name string) (n int) {
 	l, pairs := s.lists, pattern.PairsOf(name)
-	for _, all := range []list{l.user, l.operator} {
+	for _, all := range l {
 		for _, p := range all {
 			if p.matches.MayMatch(&pairs) {
 				n += p.matches.Steps(len(name))
@@ -93,19 +119,19 @@ func (s *Set) Steps(name string) (n int) {
 }
 
 // mayBeCostly reports whether matching that many objects against l could exceed maxInlineSteps.
-func (l lists) mayBeCostly(objects int) bool {
+func (l *lists) mayBeCostly(objects int) bool {
 	steps := 0
 	exceeds := func(p *Policy) bool {
 		steps += p.matches.Steps(command.MaxNameBytes)
 		return steps > maxInlineSteps/max(objects, 1)
 	}
-	return slices.ContainsFunc(l.user, exceeds) || slices.ContainsFunc(l.operator, exceeds)
+	return slices.ContainsFunc(l[:], func(all list) bool { return slices.ContainsFunc(all, exceeds) })
 }
 
 // Digest identifies everything but an object's name and kind that decides its policies.
 func (s *Set) Digest(level uint16) uint64 {
 	h := digest.Mix(s.number, uint64(level))
-	for _, all := range []list{s.lists.user, s.lists.operator} {
+	for _, all := range s.lists {
 		for _, p := range all {
 			h = digest.Mix(h, p.hash)
 		}
@@ -132,7 +158,7 @@ type Job struct {
 	result  command.Matched
 	lists   lists // after the command
 	objects []Object
-	match   func(current policyPair, o Target) policyPair
+	match   func(current selection, o Target) selection
 }
 
 // PlanDeclaration matches a new name as each kind of object that it can become, because the vhost's
@@ -142,9 +168,7 @@ func (s *Set) PlanDeclaration(name string, level uint16, kinds ...Kind) *Job {
 		return nil
 	}
 	job := &Job{result: command.Matched{Vhost: s.number, Policies: s.Digest(level)}, lists: s.lists.clone()}
-	job.match = func(_ policyPair, o Target) policyPair {
-		return policyPair{job.lists.user.first(o), job.lists.operator.first(o)}
-	}
+	job.match = func(_ selection, o Target) selection { return job.lists.match(o) }
 	for _, kind := range kinds {
 		job.objects = append(job.objects, Object{Number: uint64(kind), Target: Target{Name: name, Kind: kind}})
 	}
@@ -154,19 +178,15 @@ func (s *Set) PlanDeclaration(name string, level uint16, kinds ...Kind) *Job {
 // PlanChange matches the objects as after a Replace. Like PlanDeclaration, it returns nil if that
 // is cheap.
 func (s *Set) PlanChange(before, after *Policy, objects Objects, level uint16) *Job {
-	if before == nil && !(lists{user: list{after}}).mayBeCostly(objects.Count) { // no other pattern runs
+	if before == nil && !(&lists{{after}}).mayBeCostly(objects.Count) { // no other pattern runs
 		return nil
 	}
 	next := s.lists.clone()
-	changed := next.of(cmp.Or(before, after).operator)
-	changed.remove(before)
-	if after != nil {
-		changed.insert(after)
-	}
+	next.replace(before, after)
 	if before != nil && after != nil && before.Equal(after) || !next.mayBeCostly(objects.Count) {
 		return nil
 	}
-	change := newChange(*changed, before, after)
+	change := s.newChange(next, before, after)
 	return &Job{result: command.Matched{Vhost: s.number, Policies: s.Digest(level), Upto: objects.Upto},
 		lists: next, objects: slices.AppendSeq(make([]Object, 0, objects.Count), objects.All), match: change.rematch}
 }
@@ -184,8 +204,8 @@ func (job *Job) Run(c command.Command, pace func(steps int) error) (_ command.Co
 	}
 	for _, o := range job.objects {
 		o.Target.proceed = proceed
-		if pair := job.match(o.Policies.pair(), o.Target); pair != o.Policies.pair() {
-			matches = append(matches, objectMatch{o.Number, pair})
+		if selected := job.match(o.Policies.selected(), o.Target); selected != o.Policies.selected() {
+			matches = append(matches, objectMatch{o.Number, selected})
 		}
 		if !proceed(0) {
 			return nil, err

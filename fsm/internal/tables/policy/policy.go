@@ -38,8 +38,12 @@ type Policy struct {
 	definition []byte // field table of argument names without the "x-" prefix
 
 	keptStreams []uint64 // sorted queue numbers; see KeepStream
+	// combinable marks a user policy that was created from feature.CombinedPolicies on. An older one
+	// stays ordinary whatever its keys, because a policy that it displaces could remove a backlog.
+	combinable bool
 
 	// Derived fields.
+	class        class
 	matches      *pattern.Pattern
 	kinds        Kind // see selectedKinds
 	limitsLength bool
@@ -68,6 +72,9 @@ func (p *Policy) digest() uint64 {
 	h = digest.String(digest.String(h, p.pattern), p.applyTo)
 	for _, number := range p.keptStreams {
 		h = digest.Mix(h, number)
+	}
+	if p.combinable {
+		h = digest.Bools(h, true)
 	}
 	return digest.Bytes(digest.Mix(h, uint64(p.priority)), p.definition)
 }
@@ -98,6 +105,12 @@ func (p *Policy) derive(level uint16) {
 	fields, _ := table.Parse(p.definition, nil)
 	limits := (&arguments.Settings{Policy: fields}).Limits(false)
 	p.kinds, p.limitsLength = p.selectedKinds(level), limits.Limited()
+	switch {
+	case p.operator:
+		p.class = operatorClass
+	case p.combinable && arguments.OnlyForWorkQueues(fields):
+		p.class, p.kinds = workQueueClass, p.kinds&(ToClassic|ToQuorum)
+	}
 }
 
 // queueOnlyKeys lists the policy keys that streams do not support, besides delayed-retry-*.
@@ -153,7 +166,7 @@ func (p *Policy) keeps(stream uint64) bool {
 	return found && applyToKinds[p.applyTo]&ToStreams != 0
 }
 
-// list holds a vhost's user policies or its operator policies, in order of precedence.
+// list holds policies in order of precedence.
 type list []*Policy
 
 // position returns the index of one of the policies plus one, or 0 for nil.

@@ -2,7 +2,6 @@ package policy
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -33,7 +32,7 @@ func (t *Table) Sum() uint64 { return t.sum }
 
 // AddVhost returns the empty set of a new vhost.
 func (t *Table) AddVhost(number uint64, name string) *Set {
-	t.sets[number] = &Set{table: t, number: number, name: name, effective: map[policyPair]*Effective{}}
+	t.sets[number] = &Set{table: t, number: number, name: name, effective: map[selection]*Effective{}}
 	return t.sets[number]
 }
 
@@ -68,8 +67,8 @@ func (t *Table) Verify() error {
 			sum += p.digest()
 		}
 		removed := func(p *Policy) bool { return p != nil && s.Find(p.operator, p.name) != p }
-		for pair := range s.effective {
-			if removed(pair.user) || removed(pair.operator) {
+		for selected := range s.effective {
+			if slices.ContainsFunc(selected[:], removed) {
 				return fmt.Errorf("vhost %s keeps a removed policy", s.name)
 			}
 		}
@@ -87,9 +86,9 @@ type Set struct {
 	name   string
 	lists  lists
 
-	userIndex, operatorIndex index                     // derived
-	effective                map[policyPair]*Effective // derived: the pairs of current policies merged so far
-	matched                  *command.Matched          // see UseMatches
+	userIndex, operatorIndex index                    // derived
+	effective                map[selection]*Effective // derived: the selections of current policies merged so far
+	matched                  *command.Matched         // see UseMatches
 }
 
 func (s *Set) index(operator bool) *index {
@@ -99,7 +98,7 @@ func (s *Set) index(operator bool) *index {
 	return &s.userIndex
 }
 
-// index is derived from one of a vhost's lists of policies.
+// index is derived from a vhost's user policies or its operator policies.
 type index struct {
 	byName      map[string]*Policy
 	patternSize int // the total
@@ -122,14 +121,27 @@ func (i *index) remove(p *Policy) {
 func (s *Set) Len() int { return s.lists.len() }
 
 // All returns the user policies and then the operator policies, each in order of precedence.
-func (s *Set) All() []*Policy { return slices.Concat(s.lists.user, s.lists.operator) }
+func (s *Set) All() []*Policy { return append(s.users(), s.lists[operatorClass]...) }
+
+// users returns the user policies of both classes in order of precedence.
+func (s *Set) users() list {
+	all := slices.Concat(s.lists[ordinaryClass], s.lists[workQueueClass])
+	if len(s.lists[workQueueClass]) > 0 {
+		slices.SortFunc(all, (*Policy).compare)
+	}
+	return all
+}
 
 // Find returns the policy with a name, or nil.
 func (s *Set) Find(operator bool, name string) *Policy { return s.index(operator).byName[name] }
 
 // Infos describes the user or operator policies in order of precedence.
 func (s *Set) Infos(operator bool) (infos []Info) {
-	for _, p := range *s.lists.of(operator) {
+	all := s.lists[operatorClass]
+	if !operator {
+		all = s.users()
+	}
+	for _, p := range all {
 		infos = append(infos, p.Info())
 	}
 	return infos
@@ -138,18 +150,17 @@ func (s *Set) Infos(operator bool) (infos []Info) {
 // Replace removes before and adds after, one of which may be nil. The caller must then pass each of
 // the vhost's objects to Change.After.
 func (s *Set) Replace(before, after *Policy) Change {
+	s.lists.replace(before, after)
 	if before != nil {
-		s.lists.of(before.operator).remove(before)
 		s.index(before.operator).remove(before)
-		maps.DeleteFunc(s.effective, func(pair policyPair, _ *Effective) bool { return pair.user == before || pair.operator == before })
+		maps.DeleteFunc(s.effective, func(selected selection, _ *Effective) bool { return selected[before.class] == before })
 		s.table.sum -= before.hash
 	}
 	if after != nil {
-		s.lists.of(after.operator).insert(after)
 		s.index(after.operator).add(after)
 		s.table.rehash(after)
 	}
-	return newChange(*s.lists.of(cmp.Or(before, after).operator), before, after)
+	return s.newChange(s.lists, before, after)
 }
 
 // MayLimit returns a function that tells, by a queue's name, whether one of the policies may give
@@ -187,10 +198,11 @@ func (s *Set) CheckPut(c *command.PutPolicy, level uint16) (before, after *Polic
 	after = &Policy{set: s, operator: c.Operator, name: strings.Clone(c.Name),
 		pattern: text, applyTo: strings.Clone(c.ApplyTo),
 		priority: c.Priority, definition: bytes.Clone(table.Sorted(c.Definition)), matches: matches}
-	after.derive(level)
+	after.combinable = !c.Operator && level >= feature.CombinedPolicies
 	if before != nil {
-		after.keptStreams = before.keptStreams
+		after.keptStreams, after.combinable = before.keptStreams, before.combinable
 	}
+	after.derive(level)
 	if r := s.checkTotals(before, after, level); r.Code != command.OK {
 		return nil, nil, r
 	}
