@@ -142,3 +142,16 @@ func (s *Session) Policies(ctx context.Context, operator bool, filter string) ([
 	}
 	return rows, nil
 }
+
+// PreviewPolicy describes what a PutPolicy or DeletePolicy would do; see fsm.Machine.PreviewPolicy.
+func (i *Inspection) PreviewPolicy(ctx context.Context, v fsm.VhostInfo, c fsm.Command) (warnings []string, err error) {
+	if !i.viewer.SeesContents(v) {
+		return nil, nil
+	}
+	return i.leadership.proposer.PreviewPolicy(ctx, v.Number, c)
+}
+
+// UnusedPolicies says which policies and keys do not act on a queue; see fsm.Machine.UnusedPolicies.
+func (i *Inspection) UnusedPolicies(q *QueueRow) (displaced []string, ignoredKeys map[string]string) {
+	return i.machine.UnusedPolicies(q.Number)
+}

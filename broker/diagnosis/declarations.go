@@ -57,7 +57,12 @@ func (d Declaration) BindingWarnings() (warnings []string) {
 
 // PolicyWarnings checks a policy. The broker refuses its unknown keys.
 func (d Declaration) PolicyWarnings(applyTo string) []string {
-	warnings := slices.Concat(d.deadLetters(""), d.alternate())
+	warnings := slices.Concat(d.deadLetters(""), d.alternate(), d.skippedByRabbitMQ(applyTo))
+	for _, name := range slices.Sorted(maps.Keys(d.Arguments)) {
+		if fsm.IsWorkQueueKey(name) && (applyTo == "exchanges" || applyTo == "streams") {
+			warnings = append(warnings, fmt.Sprintf("%s has no effect on %s: it is a key of work queues", name, applyTo))
+		}
+	}
 	if overflow, _ := d.text("overflow"); overflow == "reject-publish-dlx" && applyTo != "classic_queues" {
 		warnings = append(warnings, dropsOldest)
 	}

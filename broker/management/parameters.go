@@ -193,7 +193,7 @@ func (c *call) deleteParameter() error {
 	default:
 		err = c.withSession(v.Name, func(s *broker.Session) error {
 			if component == parameter.OperatorPolicy {
-				return s.DeletePolicy(c.ctx, true, name)
+				return c.removePolicy(s, true, name)
 			}
 			return s.DeleteParameter(c.ctx, component, name, "")
 		})

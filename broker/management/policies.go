@@ -89,32 +89,45 @@ func (c *call) putPolicy(operator bool) error {
 	return c.storePolicy(v, operator, c.args[1], b)
 }
 
-// storePolicy sets the policy that b describes, and responds.
-func (c *call) storePolicy(v fsm.VhostInfo, operator bool, name string, b body) (err error) {
+// policy returns the policy that b describes.
+func (b body) policy(operator bool, name string) (p fsm.PutPolicy, err error) {
 	for _, key := range []string{"pattern", "definition"} {
 		if b[key] == nil {
-			return badRequest("key_missing: %s", key)
+			return p, badRequest("key_missing: %s", key)
 		}
 	}
-	p := fsm.PutPolicy{Operator: operator, Name: name}
+	p = fsm.PutPolicy{Operator: operator, Name: name}
 	if p.Pattern, err = b.text("pattern", ""); err != nil {
-		return err
+		return p, err
 	}
 	if p.ApplyTo, err = b.keyword("apply-to", "all"); err != nil {
-		return err
+		return p, err
 	}
 	if p.Priority, err = b.integer("priority"); err != nil {
-		return err
+		return p, err
 	}
 	definition, ok := b["definition"].(map[string]any)
 	if !ok {
-		return badRequest("definition must be an object, not %.60v", b["definition"])
+		return p, badRequest("definition must be an object, not %.60v", b["definition"])
 	}
 	if p.Definition, err = jsontable.Encode(definition); err != nil {
-		return badRequest("definition: %v", err)
+		return p, badRequest("definition: %v", err)
+	}
+	return p, nil
+}
+
+// storePolicy sets the policy that b describes, and responds.
+func (c *call) storePolicy(v fsm.VhostInfo, operator bool, name string, b body) error {
+	p, err := b.policy(operator, name)
+	if err != nil {
+		return err
 	}
 	return c.withSession(v.Name, func(s *broker.Session) error {
-		created, err := s.PutPolicy(c.ctx, p)
+		var created bool
+		err := c.changePolicy(v, p, func() (err error) {
+			created, err = s.PutPolicy(c.ctx, p)
+			return err
+		})
 		if err != nil {
 			return err
 		}
@@ -135,7 +148,7 @@ func (c *call) deletePolicy(operator bool) error {
 		return err
 	}
 	return c.withSession(v.Name, func(s *broker.Session) error {
-		if err := s.DeletePolicy(c.ctx, operator, p.Name); err != nil {
+		if err := c.removePolicy(s, operator, p.Name); err != nil {
 			return err
 		}
 		return c.done(http.StatusNoContent)

@@ -38,6 +38,7 @@ func (c *call) queueObject(q *broker.QueueRow, node string, w *figureWriter) obj
 		"durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": q.Exclusive, "arguments": fromTable(q.Arguments),
 		"policy": orNull(q.Policy), "operator_policy": orNull(q.OperatorPolicy), "effective_policy_definition": fromTable(q.Definition)}
 	o["id"] = q.Number
+	o["policies"] = policyNames(q)
 	if c.Broker.FeatureLevel() >= fsm.LevelGuards {
 		o["upto"] = q.Preview()
 	}
@@ -120,6 +121,7 @@ func (c *call) queue() error {
 	}
 	o := c.queueObject(&q, c.nodeName(), w)
 	c.addStream(o, &q)
+	c.addUnusedPolicies(o, &q)
 	if !w.disabled {
 		mayPeek := func() bool { return !q.Exclusive && c.inspection.Viewer().Access(v).Allows(auth.Read, q.Name) }
 		if err := c.addQueueStatistics(o, &q, w, c.replicas(), mayPeek); err != nil {

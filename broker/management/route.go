@@ -86,6 +86,8 @@ func objectRoutes() []route {
 		{get, "policies/{vhost}/{policy}", seeContents, forPolicies((*call).policy)},
 		{put, "policies/{vhost}/{policy}", policymaker, putPolicyOptions.guard(forPolicies((*call).putPolicy))},
 		{del, "policies/{vhost}/{policy}", policymaker, singleOptions.guard(forPolicies((*call).deletePolicy))},
+		{post, "policies/{vhost}/{policy}/preview", policymaker, forPolicies((*call).previewPolicy)},
+		{post, "operator-policies/{vhost}/{policy}/preview", administrator, forOperatorPolicies((*call).previewPolicy)},
 		{get, "operator-policies", anyTag, forOperatorPolicies((*call).policies)},
 		{get, "operator-policies/{vhost}", seeContents, forOperatorPolicies((*call).vhostPolicies)},
 		{get, "operator-policies/{vhost}/{policy}", seeContents, forOperatorPolicies((*call).policy)},

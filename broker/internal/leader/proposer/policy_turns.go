@@ -19,10 +19,11 @@ const allPolicies = math.MaxInt32
 type policyTurns struct {
 	policies *semaphore.Weighted
 	matching *semaphore.Weighted // lets a vhost use one CPU at most
+	previews *semaphore.Weighted // likewise
 }
 
 func newPolicyTurns() policyTurns {
-	return policyTurns{semaphore.NewWeighted(allPolicies), semaphore.NewWeighted(1)}
+	return policyTurns{semaphore.NewWeighted(allPolicies), semaphore.NewWeighted(1), semaphore.NewWeighted(1)}
 }
 
 // BeginPolicyChange waits for the vhost's other changes and declarations, checks a PutPolicy or

@@ -84,6 +84,13 @@ func (c *Client) WithTimeout(limit time.Duration) *Client {
 	return &other
 }
 
+// WithoutWaiting returns a client for the same cluster that tries each node once.
+func (c *Client) WithoutWaiting() *Client {
+	other := *c
+	other.config.RetryFor = 0
+	return &other
+}
+
 // WithWarnings returns a client for the same cluster that passes the warnings in Warren's responses to warn.
 func (c *Client) WithWarnings(warn func(text string)) *Client {
 	other := *c

@@ -9,25 +9,15 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/fsm"
 )
 
-// levelStreamPolicies is the feature level from which Warren chooses a stream's policy as RabbitMQ does.
-const levelStreamPolicies = 8
-
-// unsupportedKeys lists, by queue type, the keys that make RabbitMQ 4.2 pass over a whole policy.
-var unsupportedKeys = map[string][]string{
-	"classic": {"max-age", "stream-max-segment-size-bytes", "initial-cluster-size", "delivery-limit",
-		"dead-letter-strategy", "max-in-memory-length", "max-in-memory-bytes", "target-group-size"},
-	"quorum": {"max-age", "stream-max-segment-size-bytes", "initial-cluster-size", "max-priority", "queue-mode",
-		"ha-mode", "ha-params", "ha-sync-mode", "ha-promote-on-shutdown", "ha-promote-on-failure",
-		"queue-master-locator"},
-	"stream": {"expires", "message-ttl", "dead-letter-exchange", "dead-letter-routing-key", "dead-letter-strategy",
-		"max-length", "max-in-memory-length", "max-in-memory-bytes", "max-priority", "overflow", "queue-mode",
-		"delivery-limit", "target-group-size", "ha-mode", "ha-params", "ha-sync-mode", "ha-promote-on-shutdown",
-		"ha-promote-on-failure", "queue-master-locator"},
-}
+const (
+	levelStreamPolicies   = 8  // from this feature level, Warren chooses a stream's policy as RabbitMQ does
+	levelCombinedPolicies = 28 // from this one, a policy for work queues displaces no other
+)
 
 // policy is a row of a management API's list of policies or operator policies.
 type policy struct {
@@ -44,6 +34,16 @@ type policy struct {
 // appliesTo reports whether apply-to includes a queue type.
 func (p *policy) appliesTo(kind string) bool {
 	return slices.Contains([]string{"", "all", "queues", kind + "_queues", kind + "s"}, p.ApplyTo)
+}
+
+// forWorkQueues reports whether the policy has only keys of work queues.
+func (p policy) forWorkQueues() bool {
+	for key := range p.Definition {
+		if !fsm.IsWorkQueueKey(key) {
+			return false
+		}
+	}
+	return len(p.Definition) > 0
 }
 
 // policyList holds the policies of one kind by vhost, in order of precedence.
@@ -69,9 +69,9 @@ func (l policyList) named(vhost, name string) policy {
 func (l policyList) match(q *queue, strict bool) policy {
 	kind := q.kind()
 	for _, p := range l[q.Vhost] {
-		unsupported := func(key string) bool { return p.Definition[key] != nil }
+		hasKey := func(key string) bool { return p.Definition[key] != nil }
 		if p.appliesTo(kind) && p.matcher != nil && p.matcher.MatchString(q.Name) &&
-			!(strict && slices.ContainsFunc(unsupportedKeys[kind], unsupported)) {
+			!(strict && diagnosis.SkippingKey(kind, hasKey) != "") {
 			return p
 		}
 	}
@@ -100,6 +100,9 @@ func (s *source) governing(q *queue) (user, operator policy) {
 	strict := !s.isWarren() || q.isStream()
 	if user = s.policies.user.named(q.Vhost, q.Policy); q.Policy == "" && !s.isWarren() {
 		user = s.policies.user.match(q, strict)
+	}
+	if len(q.Policies) == 2 && user.forWorkQueues() {
+		user = s.policies.user.named(q.Vhost, q.Policies[1])
 	}
 	if operator = s.policies.operator.named(q.Vhost, q.OperatorPolicy); q.OperatorPolicy == "" {
 		operator = s.policies.operator.match(q, strict)
@@ -163,6 +166,11 @@ func (c *copier) notePolicies(ctx context.Context, queues []*queue, r *remarks) 
 	if err := c.to.api.Get(ctx, "/v1/cluster", &status); err != nil {
 		return inWarren(err)
 	}
+	if status.FeatureLevel >= levelCombinedPolicies {
+		for vhost, list := range expected.user {
+			expected.user[vhost] = slices.DeleteFunc(list, policy.forWorkQueues)
+		}
+	}
 	listed, err := c.to.queues(ctx)
 	if err != nil {
 		return inWarren(err)
@@ -178,6 +186,7 @@ func (c *copier) notePolicies(ctx context.Context, queues []*queue, r *remarks) 
 		newUser, newOperator := expected.user.match(to, strict), expected.operator.match(to, strict)
 		before, after := combine(user, operator), combine(newUser, newOperator)
 		keys := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
+		keys = slices.DeleteFunc(keys, fsm.IsWorkQueueKey) // they remove no message
 		if before.canonical(keys) != after.canonical(keys) {
 			r.differences.add(policyChanges, fmt.Sprintf("%v (at the source: %s; in Warren: %s)", q,
 				describePolicies(user, operator), describePolicies(newUser, newOperator)))

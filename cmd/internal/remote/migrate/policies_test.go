@@ -50,6 +50,20 @@ func TestDifferencesThatDiscardMessagesAreNamed(t *testing.T) {
 	}
 }
 
+func TestWorkQueuePolicyHidesNoOtherPolicy(t *testing.T) {
+	from, to, o := startStreamPair(t)
+	from.fill("jobs", 1, nil)
+	from.fill("same", 1, nil)
+	from.put(`{"pattern": "", "priority": 1, "definition": {"max-unacked": 100}}`, "policies", "/", "work")
+	from.put(`{"pattern": "^same", "definition": {"message-ttl": 86400000}}`, "policies", "/", "day")
+	to.put(`{"pattern": "^jobs", "definition": {"max-length": 100}}`, "policies", "/", "small")
+	plan, _ := migrate(t, o)
+	wantFinding(t, plan.Differences, "another policy", `in Warren: policy "small"`)
+	if all := strings.Join(lines(findings{list: plan.Differences}), "\n"); strings.Contains(all, `"same" in vhost "/" (at`) {
+		t.Errorf("got the differences\n%s", all)
+	}
+}
+
 func TestMessagesThatAStreamDoesNotRetainAreNotReportedAsMoved(t *testing.T) {
 	from, to, o := startStreamPair(t)
 	from.fill("log", 100, streamType)

@@ -31,17 +31,18 @@ func label(kind, vhost, name string) string {
 // queue is a row of a management API's list of queues.
 type queue struct {
 	queueID
-	Type           string `json:"type"`
-	Durable        bool   `json:"durable"`
-	AutoDelete     bool   `json:"auto_delete"`
-	Exclusive      bool   `json:"exclusive"`
-	Arguments      object `json:"arguments"`
-	Policy         string `json:"policy"`
-	OperatorPolicy string `json:"operator_policy"`
-	Effective      object `json:"effective_policy_definition"`
-	Messages       *int64 `json:"messages"` // nil without statistics
-	Unacked        int64  `json:"messages_unacknowledged"`
-	Consumers      int    `json:"consumers"`
+	Type           string   `json:"type"`
+	Durable        bool     `json:"durable"`
+	AutoDelete     bool     `json:"auto_delete"`
+	Exclusive      bool     `json:"exclusive"`
+	Arguments      object   `json:"arguments"`
+	Policy         string   `json:"policy"`
+	Policies       []string `json:"policies"` // only from Warren
+	OperatorPolicy string   `json:"operator_policy"`
+	Effective      object   `json:"effective_policy_definition"`
+	Messages       *int64   `json:"messages"` // nil without statistics
+	Unacked        int64    `json:"messages_unacknowledged"`
+	Consumers      int      `json:"consumers"`
 	Stream         struct {
 		Next int64 `json:"next_offset"`
 	} `json:"stream"` // only from Warren

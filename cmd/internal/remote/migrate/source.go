@@ -80,7 +80,7 @@ func (b *broker) list(ctx context.Context, name, query string, rows any) error {
 func (b *broker) queues(ctx context.Context) (rows []*queue, err error) {
 	query := "?disable_stats=true&enable_queue_totals=true"
 	if b.isWarren() {
-		query = "?columns=vhost,name,type,durable,auto_delete,exclusive,arguments,policy,operator_policy," +
+		query = "?columns=vhost,name,type,durable,auto_delete,exclusive,arguments,policy,policies,operator_policy," +
 			"effective_policy_definition,messages,messages_unacknowledged,consumers,stream"
 	}
 	err = b.list(ctx, "queues", query, &rows)

@@ -2,7 +2,7 @@
 /** @import { JsonObject, Paged } from '../../lib/types.js' */
 /** @import { Policy } from '../admin/types.js' */
 /** @import { Kind } from './list.js' */
-import { get, put } from '../../lib/api.js';
+import { get } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { count, duration, plural } from '../../lib/format.js';
 import { asText } from '../../lib/json.js';
@@ -13,6 +13,7 @@ import { tableField } from '../../ui/table-field.js';
 import { table } from '../../ui/table.js';
 import { refuseExisting } from '../admin/lookup.js';
 import { askFirst, editDialog, formRow, identityFields } from '../admin/parts.js';
+import { changePolicy } from './effects.js';
 
 export const TARGETS = new Map([
   ['queues', 'queues'],
@@ -43,7 +44,7 @@ export function editPolicy(page, kind, existing) {
   const applyTo = selectField('Applies to', targets, { value: target });
   const priority = numberField('Priority', {
     value: existing?.priority ?? 0,
-    hint: `Only the matching ${kind.noun} with the highest priority applies.`,
+    hint: kind.precedence,
   });
   const definition = tableField('Definition', { value: existing?.definition, presets: kind.keys });
 
@@ -70,7 +71,7 @@ export function editPolicy(page, kind, existing) {
       const checkName = async () => existing ?? refuseExisting(list, kind.noun, id.name);
       const save = async () => {
         await checkName();
-        await put(list + path`/${id.name}`, body);
+        await changePolicy('PUT', list + path`/${id.name}`, body);
         return `Saved the ${kind.noun} ${id.name}.`;
       };
       const effects = body['apply-to'] === 'exchanges' ? [] : losses(body.definition);

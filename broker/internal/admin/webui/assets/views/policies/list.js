@@ -2,13 +2,13 @@
 /** @import { Column, Role } from '../../lib/types.js' */
 /** @import { Preset } from '../../ui/table-field.js' */
 /** @import { Policy } from '../admin/types.js' */
-import { del } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { path } from '../../lib/url.js';
 import { badge, button, heading, keyValues, onPhone, section } from '../../ui/layout.js';
 import { pagedList } from '../../ui/list.js';
 import { actionsColumn, askDialog, vhostAndName, vhostLink } from '../admin/parts.js';
 import { TARGETS, editPolicy } from './edit.js';
+import { changePolicy, effectsArea } from './effects.js';
 import { OPERATOR_KEYS, POLICY_KEYS } from './keys.js';
 
 /**
@@ -20,6 +20,7 @@ import { OPERATOR_KEYS, POLICY_KEYS } from './keys.js';
  * @property {Role} role that may change them
  * @property {Preset[]} keys
  * @property {string} advice for an empty list
+ * @property {string} precedence the hint for the priority
  */
 
 /** @type {Kind} */
@@ -31,6 +32,8 @@ const POLICY = {
   role: 'policymaker',
   keys: POLICY_KEYS,
   advice: 'A policy configures all queues or exchanges whose names match a pattern.',
+  precedence:
+    'The matching policy with the highest priority applies. One that has only work queue keys applies in addition.',
 };
 
 /** @type {Kind} */
@@ -42,6 +45,7 @@ const OPERATOR_POLICY = {
   role: 'administrator',
   keys: OPERATOR_KEYS,
   advice: 'An operator policy sets limits that policies and queue arguments cannot exceed.',
+  precedence: 'Only the matching operator policy with the highest priority applies.',
 };
 
 /** @type {View} */
@@ -51,6 +55,7 @@ export default function policiesView(page) {
     page.is(kind.role) && button(`Add ${kind.noun}`, () => editPolicy(page, kind), { kind: style });
   return [
     heading('Policies', { actions: addButton(POLICY, 'primary') }),
+    effectsArea(),
     policyList(page, POLICY),
     section('Operator policies', policyList(page, OPERATOR_POLICY), {
       actions: addButton(OPERATOR_POLICY),
@@ -135,7 +140,7 @@ function deletePolicy(page, kind, { vhost, name, definition }) {
     ],
     submit: 'Delete',
     action: async () => {
-      await del(path`api/${kind.resource}/${vhost}/${name}`);
+      await changePolicy('DELETE', path`api/${kind.resource}/${vhost}/${name}`);
       return `Deleted the ${kind.noun} ${name}.`;
     },
   });

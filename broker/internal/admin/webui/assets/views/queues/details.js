@@ -9,7 +9,7 @@ import { connectionLink, link, policyLink } from '../../ui/links.js';
 import { emptyState } from '../../ui/states.js';
 import { table } from '../../ui/table.js';
 import { consumerColumns, consumerKey } from '../clients/consumer-columns.js';
-import { featureBadges } from './features.js';
+import { featureBadges, userPolicies } from './features.js';
 
 const MAX_CONSUMERS = 20;
 
@@ -39,10 +39,19 @@ export function totals(queue) {
   ]);
 }
 
+/**
+ * @param {string} vhost
+ * @param {string[]} names
+ */
+function policyLinks(vhost, names) {
+  return names.length > 0 && names.map((name, i) => [i > 0 && ', ', policyLink(vhost, name)]);
+}
+
 /** @param {Queue} queue */
 export function settings(queue) {
   const { vhost, owner_pid_details: owner, effective_policy_definition: definition } = queue;
   const features = featureBadges(queue);
+  const policies = userPolicies(queue);
   return section(
     'Settings',
     facts([
@@ -50,9 +59,11 @@ export function settings(queue) {
       ['Durable', queue.durable ? 'Yes' : 'No'],
       ['Owner', owner && connectionLink(owner.name, owner.user_provided_name)],
       ['Arguments', keyValues(queue.arguments)],
-      ['Policy', policyLink(vhost, queue.policy) ?? 'None'],
+      [policies.length > 1 ? 'Policies' : 'Policy', policyLinks(vhost, policies) || 'None'],
       ['Operator policy', policyLink(vhost, queue.operator_policy, 'operator.')],
       ['Effective policy', Object.keys(definition).length > 0 && keyValues(definition)],
+      ['Ignored keys', queue.ignored_policy_keys && keyValues(queue.ignored_policy_keys)],
+      ['Matching but displaced', policyLinks(vhost, queue.displaced_policies ?? [])],
       ['Delivery limit', queue.delivery_limit !== undefined && count(queue.delivery_limit)],
     ]),
   );

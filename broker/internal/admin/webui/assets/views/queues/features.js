@@ -67,6 +67,12 @@ export function featureBadges(queue) {
 }
 
 /**
+ * Returns the names of a queue's policies in order of precedence, without its operator policy.
+ * @param {QueueRow} queue
+ */
+export const userPolicies = (queue) => queue.policies ?? (queue.policy ? [queue.policy] : []);
+
+/**
  * Links to the dead-letter exchange or, for the default exchange, to the queue that the key names.
  * @param {QueueRow} queue
  * @returns {HTMLElement | false}

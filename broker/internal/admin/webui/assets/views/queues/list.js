@@ -9,7 +9,7 @@ import { queueLink } from '../../ui/links.js';
 import { pagedList } from '../../ui/list.js';
 import { declareDialog } from './declare.js';
 import { drainBadge } from './drain.js';
-import { featureBadges } from './features.js';
+import { featureBadges, userPolicies } from './features.js';
 import { matchingButton } from './matching.js';
 
 /**
@@ -49,7 +49,7 @@ const figure = (value, format) => h('span', { class: value === 0 && 'muted' }, f
 
 /** @param {QueueRow} queue */
 function nameCell(queue) {
-  const policies = [queue.policy, queue.operator_policy].filter((name) => name !== null);
+  const policies = [...userPolicies(queue), queue.operator_policy].filter((name) => name !== null);
   return h(
     'div',
     { class: 'queue-name' },
@@ -95,7 +95,7 @@ const FIELDS = [
     'arguments',
     'drain',
   ],
-  ...['policy', 'operator_policy', 'effective_policy_definition', 'holds_dead_letters'],
+  ...['policy', 'policies', 'operator_policy', 'effective_policy_definition', 'holds_dead_letters'],
   ...columns.flatMap((column) => (column.numeric && column.sort) || []),
 ];
 

@@ -65,6 +65,8 @@ export interface QueueRow {
   exclusive: boolean;
   arguments: JsonObject;
   policy: string | null;
+  /** Absent while the leader runs an older release. */
+  policies?: string[];
   operator_policy: string | null;
   effective_policy_definition: JsonObject;
   messages_ready: number;
@@ -107,6 +109,9 @@ export interface Cursor {
 
 export interface Queue extends QueueRow {
   stream?: Stream;
+  displaced_policies?: string[];
+  /** The reason, by key. */
+  ignored_policy_keys?: Record<string, string>;
   messages: number;
   messages_ready_details?: Details;
   messages_unacknowledged_details?: Details;
