@@ -51,6 +51,7 @@ type explainCommand struct {
 
 // queueExplanation holds the fields of explainedColumns.
 type queueExplanation struct {
+	queuePolicies
 	State      string
 	Ready      uint64 `json:"messages_ready"`
 	Unacked    uint64 `json:"messages_unacknowledged"`
@@ -72,7 +73,7 @@ type queueExplanation struct {
 }
 
 const explainedColumns = "state,messages_ready,messages_unacknowledged,consumers,oldest_ready_age_seconds," +
-	"messages_scheduled,effective_policy_definition,drain"
+	"messages_scheduled,effective_policy_definition,drain," + policyColumns
 
 // longWait is the age from which a message's wait is worth mentioning.
 const longWait = time.Minute
@@ -106,7 +107,7 @@ func (e *explainCommand) Run(ctx context.Context, std Streams) error {
 	if err := json.Unmarshal(encoded, &q); err != nil {
 		return err
 	}
-	return cmp.Or(q.printSummary(std.Out, e.Queue), q.printReasons(std.Out), q.Drain.Keys.print(std.Out))
+	return cmp.Or(q.printSummary(std.Out, e.Queue), q.printPolicies(std.Out), q.printReasons(std.Out), q.Drain.Keys.print(std.Out))
 }
 
 func (q *queueExplanation) printSummary(out io.Writer, name string) error {

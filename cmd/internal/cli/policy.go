@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/fsm"
@@ -35,7 +36,13 @@ func (s *setPolicy) Run(ctx context.Context, std Streams) error {
 	if err != nil {
 		return err
 	}
-	return s.withBoth(ctx, func(ctx context.Context, conn *client.Connection, ch *client.Channel) error {
+	change := policyChange{Pattern: s.Pattern, ApplyTo: s.ApplyTo, Priority: s.Priority}
+	change.Definition, _ = json.Marshal(settings.table) // the broker refuses what JSON cannot hold
+	return s.changePolicy(ctx, std, s.Operator, s.Name, change, func(ctx context.Context, conn *client.Connection) error {
+		ch, err := conn.Channel(ctx)
+		if err != nil {
+			return err
+		}
 		list := conn.Policies
 		if s.Operator {
 			list = conn.OperatorPolicies
@@ -44,7 +51,7 @@ func (s *setPolicy) Run(ctx context.Context, std Streams) error {
 			return r.Name == s.Name && r.Pattern == s.Pattern && r.ApplyTo == s.ApplyTo && r.Priority == s.Priority &&
 				argumentText(r.Definition) == argumentText(encoded)
 		})
-		err := conn.PutPolicy(ctx, client.Policy{Name: s.Name, Operator: s.Operator, Pattern: s.Pattern, ApplyTo: s.ApplyTo, Priority: s.Priority,
+		err = conn.PutPolicy(ctx, client.Policy{Name: s.Name, Operator: s.Operator, Pattern: s.Pattern, ApplyTo: s.ApplyTo, Priority: s.Priority,
 			Definition: settings.table})
 		if err := settings.explain(err, std.Err); err != nil {
 			return err
@@ -57,14 +64,14 @@ func (s *setPolicy) Run(ctx context.Context, std Streams) error {
 }
 
 type deletePolicy struct {
-	target
+	adminTarget
 	Name     string `arg:"" help:"Policy name."`
 	Operator bool   `help:"Delete an operator policy."`
 }
 
 // Run deletes the policy.
 func (d *deletePolicy) Run(ctx context.Context, std Streams) error {
-	return d.request(ctx, func(ctx context.Context, conn *client.Connection) error {
+	return d.changePolicy(ctx, std, d.Operator, d.Name, policyChange{Delete: true}, func(ctx context.Context, conn *client.Connection) error {
 		if err := conn.DeletePolicy(ctx, d.Operator, d.Name); err != nil {
 			return err
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// upstreamCheckTimeout keeps an unreachable HTTP port from delaying a command that has succeeded.
-const upstreamCheckTimeout = 5 * time.Second
+// adviceTimeout keeps an unreachable HTTP port from delaying a command that needs it only for warnings.
+const adviceTimeout = 5 * time.Second
 
 // checkFederationKey warns if a policy's federation key selects no upstream.
 func (s *setPolicy) checkFederationKey(ctx context.Context, std Streams, definition []byte) {
@@ -19,7 +19,7 @@ func (s *setPolicy) checkFederationKey(ctx context.Context, std Streams, definit
 	if key == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, upstreamCheckTimeout)
+	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
 	api, err := s.admin(ctx)
 	type member struct{ Upstream string }
