@@ -151,7 +151,8 @@ func (i *Inspection) PreviewPolicy(ctx context.Context, v fsm.VhostInfo, c fsm.C
 	return i.leadership.proposer.PreviewPolicy(ctx, v.Number, c)
 }
 
-// UnusedPolicies says which policies and keys do not act on a queue; see fsm.Machine.UnusedPolicies.
+// UnusedPolicies says which policies and keys do not act on a queue; see
+// fsm.Machine.UnusedPolicies.
 func (i *Inspection) UnusedPolicies(q *QueueRow) (displaced []string, ignoredKeys map[string]string) {
 	return i.machine.UnusedPolicies(q.Number)
 }

@@ -55,8 +55,8 @@ func QueueArgumentNames() []string { return arguments.QueueArgumentNames() }
 // by Y, M, D, h, m or s. Intervals above 100 years count as 100 years.
 func ParseInterval(text string) (ms int64, ok bool) { return arguments.ParseInterval(text) }
 
-// IsWorkQueueKey reports whether a policy key belongs to work queues. A policy that has only such keys
-// is merged with a queue's ordinary policy.
+// IsWorkQueueKey reports whether a policy key belongs to work queues. A policy that has only such
+// keys is merged with a queue's ordinary policy.
 func IsWorkQueueKey(name string) bool { return arguments.IsWorkQueueKey(name) }
 
 // PolicyWarnings returns one sentence for each key of a policy's definition that is accepted but has

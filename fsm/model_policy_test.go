@@ -23,7 +23,8 @@ type modelPolicy struct {
 	combinable bool // created from feature.CombinedPolicies on
 }
 
-// drawnWork holds the definitions that have only keys of work queues, and drawnMixed has another too.
+// drawnWork holds the definitions that have only keys of work queues, and drawnMixed has another
+// too.
 var (
 	drawnWork  = [][]byte{encodeTable("max-unacked", int32(1)), encodeTable("max-unacked", int32(2)), encodeTable("delivery-rate", "1/s")}
 	drawnMixed = encodeTable("max-unacked", int32(3), "message-ttl", int64(20))
@@ -39,8 +40,8 @@ func (p *modelPolicy) precedes(o *modelPolicy) bool {
 	return p.Priority > o.Priority || p.Priority == o.Priority && p.Name < o.Name
 }
 
-// TestPoliciesEqualModel is TestMachineEqualsModel with histories that mostly change policies, before
-// and after the level from which they combine.
+// TestPoliciesEqualModel is TestMachineEqualsModel with histories that mostly change policies,
+// before and after the level from which they combine.
 func TestPoliciesEqualModel(t *testing.T) {
 	draw := func(d drawer) Command {
 		switch drawOf(d, "step", 0, 0, 0, 0, 0, 0, 1, 1, 2) {
@@ -228,7 +229,8 @@ func (m *model) configureQueue(q *modelQueue) {
 	}
 }
 
-// combine names a queue's user policies, either of which may be nil, and derives its delivery rules.
+// combine names a queue's user policies, either of which may be nil, and derives its delivery
+// rules.
 func (q *modelQueue) combine(ordinary, work *modelPolicy) {
 	both := slices.DeleteFunc([]*modelPolicy{ordinary, work}, func(p *modelPolicy) bool { return p == nil })
 	if len(both) == 2 && ordinary.precedes(work) {

@@ -6,9 +6,9 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
 )
 
-// PreviewPolicy returns a few sentences about what a PutPolicy or DeletePolicy would do to a vhost's
-// queues and exchanges, or the refusal of a malformed or missing policy. It changes nothing, bounds its
-// matching, and locks the state only briefly.
+// PreviewPolicy returns a few sentences about what a PutPolicy or DeletePolicy would do to a
+// vhost's queues and exchanges, or the refusal of a malformed or missing policy. It changes
+// nothing, bounds its matching, and locks the state only briefly.
 func (m *Machine) PreviewPolicy(vhostNumber uint64, c Command) (warnings []string, r Result) {
 	set, level := m.copyPolicies(vhostNumber)
 	if set == nil || level < feature.StreamPolicies {
@@ -37,7 +37,8 @@ func (m *Machine) PreviewPolicy(vhostNumber uint64, c Command) (warnings []strin
 		return row{policy.Object{Target: q.policyTarget(), Policies: q.policies}, stateOf(m).policyTraits(q)}, !q.forQoS0
 	})
 	scan(m, vhostNumber, func(v *vhost) map[string]*exchange { return v.exchanges }, add, func(e *exchange) (row, bool) {
-		return row{policy.Object{Target: e.policyTarget(), Policies: e.policies}, arguments.Traits{Exchange: true, Arguments: e.arguments}}, true
+		traits := arguments.Traits{Exchange: true, Arguments: e.arguments}
+		return row{policy.Object{Target: e.policyTarget(), Policies: e.policies}, traits}, true
 	})
 	return preview.Warnings(), Result{}
 }

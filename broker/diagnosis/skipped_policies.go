@@ -28,7 +28,8 @@ func SkippingKey(queueType string, hasKey func(string) bool) string {
 	return ""
 }
 
-// skippedByRabbitMQ names the keys that remove messages from queues which the policy spares in RabbitMQ.
+// skippedByRabbitMQ names the keys that remove messages from queues which the policy spares in
+// RabbitMQ.
 func (d Declaration) skippedByRabbitMQ(applyTo string) (warnings []string) {
 	hasKey := func(key string) bool { return d.Arguments[key] != nil }
 	for _, kind := range []string{"classic", "quorum"} {

@@ -32,7 +32,8 @@ func (c *call) previewPolicy(operator bool) error {
 	return c.ok(object{"warnings": append([]string{}, warnings...)})
 }
 
-// changePolicy runs change, which applies the command, and adds its effects to the response if it succeeds.
+// changePolicy runs change, which applies the command, and adds its effects to the response if it
+// succeeds.
 func (c *call) changePolicy(v fsm.VhostInfo, command fsm.Command, change func() error) error {
 	effects, _ := c.inspection.PreviewPolicy(c.ctx, v, command) // change reports a refusal
 	if err := change(); err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/internal/test/webtest"
 )
 
-// expectWarnings sends a request through a follower, and compares the texts of the headers named Warning.
+// expectWarnings sends a request through a follower, and compares the texts of the headers named
+// Warning.
 func expectWarnings(t *testing.T, w *world, method, path, body string, want ...string) {
 	t.Helper()
 	var got []string

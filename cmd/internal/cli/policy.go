@@ -71,7 +71,8 @@ type deletePolicy struct {
 
 // Run deletes the policy.
 func (d *deletePolicy) Run(ctx context.Context, std Streams) error {
-	return d.changePolicy(ctx, std, d.Operator, d.Name, policyChange{Delete: true}, func(ctx context.Context, conn *client.Connection) error {
+	change := policyChange{Delete: true}
+	return d.changePolicy(ctx, std, d.Operator, d.Name, change, func(ctx context.Context, conn *client.Connection) error {
 		if err := conn.DeletePolicy(ctx, d.Operator, d.Name); err != nil {
 			return err
 		}

@@ -22,8 +22,8 @@ type policyChange struct {
 	Definition json.RawMessage `json:"definition,omitempty"`
 }
 
-// changePolicy calls apply, and prints the effects of the change if it succeeds. apply uses the native
-// protocol, so only the warnings depend on the management API.
+// changePolicy calls apply, and prints the effects of the change if it succeeds. apply uses the
+// native protocol, so only the warnings depend on the management API.
 func (t *adminTarget) changePolicy(ctx context.Context, std Streams, operator bool, name string, change policyChange,
 	apply requestFunc) error {
 	return t.withConnection(ctx, func(conn *client.Connection) error {

@@ -10,7 +10,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// adviceTimeout keeps an unreachable HTTP port from delaying a command that needs it only for warnings.
+// adviceTimeout keeps an unreachable HTTP port from delaying a command that needs it only for
+// warnings.
 const adviceTimeout = 5 * time.Second
 
 // checkFederationKey warns if a policy's federation key selects no upstream.

@@ -7,8 +7,8 @@ import "github.com/warrenmq/warren/fsm/internal/base/wire"
 // the highest priority wins, then the first name. One operator policy applies in addition and caps
 // the user policy. Definition is a field table of argument names without the "x-" prefix.
 //
-// From feature.CombinedPolicies on, a new user policy that has only keys of work queues competes only
-// with others like it, and the winner is merged with the queue's ordinary policy.
+// From feature.CombinedPolicies on, a new user policy that has only keys of work queues competes
+// only with others like it, and the winner is merged with the queue's ordinary policy.
 //
 // An invalid policy fails with PreconditionFailed. Result.Created is true if the name was new.
 type PutPolicy struct {

@@ -51,7 +51,8 @@ func OnlyForWorkQueues(fields []table.Field) bool {
 	return !slices.ContainsFunc(fields, func(f table.Field) bool { return !IsWorkQueueKey(f.Name) })
 }
 
-// CombineDefinitions merges the definitions of two user policies. first decides a key that both set.
+// CombineDefinitions merges the definitions of two user policies. first decides a key that both
+// set.
 func CombineDefinitions(first, second []byte) []byte {
 	preferred, _ := table.Parse(first, nil)
 	others, _ := table.Parse(second, nil)

@@ -14,8 +14,9 @@ type Traits struct {
 	Exempt                 bool // see Definition.ForClassicQueue
 }
 
-// Usage tells an operator which keys of its policies an object uses. It omits the keys that are meant
-// for the other kind of object, and those that PolicyWarnings names. Apply does not depend on it.
+// Usage tells an operator which keys of its policies an object uses. It omits the keys that are
+// meant for the other kind of object, and those that PolicyWarnings names. Apply does not depend on
+// it.
 type Usage struct {
 	Acting  []table.Field
 	Ignored map[string]string // the reason, by key

@@ -7,7 +7,8 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
-// class is a group of policies that compete with each other. One of each class can apply to an object.
+// class is a group of policies that compete with each other. One of each class can apply to an
+// object.
 type class uint8
 
 const (

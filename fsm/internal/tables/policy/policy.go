@@ -38,8 +38,9 @@ type Policy struct {
 	definition []byte // field table of argument names without the "x-" prefix
 
 	keptStreams []uint64 // sorted queue numbers; see KeepStream
-	// combinable marks a user policy that was created from feature.CombinedPolicies on. An older one
-	// stays ordinary whatever its keys, because a policy that it displaces could remove a backlog.
+	// combinable marks a user policy that was created from feature.CombinedPolicies on. An older
+	// one stays ordinary whatever its keys, because a policy that it displaces could remove a
+	// backlog.
 	combinable bool
 
 	// Derived fields.

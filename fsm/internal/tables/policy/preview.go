@@ -22,8 +22,8 @@ const (
 	maxDisplaced = 10 // policies in the result of Set.Displaced
 )
 
-// Copy returns a set with the same policies that shares only immutable data with s and its table. It
-// must not be used below feature.StreamPolicies, which modifies the policies.
+// Copy returns a set with the same policies that shares only immutable data with s and its table.
+// It must not be used below feature.StreamPolicies, which modifies the policies.
 func (s *Set) Copy() *Set {
 	c := NewTable(new(pattern.Cache)).AddVhost(s.number, s.name)
 	c.lists = s.lists.clone()
@@ -32,8 +32,8 @@ func (s *Set) Copy() *Set {
 	return c
 }
 
-// Displaced names the first policies that select an object but do not apply to it. It omits those whose
-// patterns are too slow to run under a lock.
+// Displaced names the first policies that select an object but do not apply to it. It omits those
+// whose patterns are too slow to run under a lock.
 func (s *Set) Displaced(o Target, g *Effective) (names []string) {
 	steps, pairs := 0, pattern.PairsOf(o.Name)
 	o.proceed = func(n int) bool {
@@ -83,7 +83,8 @@ type affected struct {
 	names []string // the first in alphabetical order
 }
 
-// Preview makes a change in s, which must be a Copy. Pass each of the vhost's objects to Preview.Add.
+// Preview makes a change in s, which must be a Copy. Pass each of the vhost's objects to
+// Preview.Add.
 func (s *Set) Preview(before, after *Policy, combining bool) *Preview {
 	return &Preview{change: s.Replace(before, after), combining: combining,
 		known: map[situationKey][]effect{}, affected: map[effect]*affected{}}

@@ -129,7 +129,8 @@ func (c *comparison) noteLost() {
 	settings := map[string][]string{}
 	for _, f := range c.was.Acting {
 		from, now := c.before.source(&f), table.Find(c.is.Acting, f.Name)
-		// The policy has a new value for the key, or is an operator policy whose limit is no longer reached.
+		// The policy has a new value for the key, or is an operator policy whose limit is no longer
+		// reached.
 		remains := now != nil && (from.is(c.after.source(now)) || from == c.after.selection[operatorClass])
 		if !remains && !hasValue(c.is.Acting, &f) && c.is.Ignored[f.Name] == "" {
 			settings[from.label()] = append(settings[from.label()], f.Name+"="+shorten(f.Text()))
