@@ -169,7 +169,8 @@ func (s *shell) runTranscript(transcript string) {
 		if got := strings.TrimSpace(output); got != want {
 			s.t.Fatalf("%s printed:\n%s\nwant:\n%s", command, got, want)
 		}
-		if wantFailure := errorLine.MatchString(want); (err != nil) != wantFailure {
+		last := errorLine.FindString(want)
+		if wantFailure := last != "" && !strings.HasPrefix(last, "warren: warning: "); (err != nil) != wantFailure {
 			s.t.Fatalf("%s: got error %v, want failure: %v", command, err, wantFailure)
 		}
 	}
