@@ -161,7 +161,7 @@ func (s *Session) checkDelay(exchange string, properties []byte) error {
 		return nil
 	}
 	return errorf(fsm.PreconditionFailed,
-		"PRECONDITION_FAILED - x-delay must be a number of milliseconds, such as 5000, not %.40q", text)
+		"PRECONDITION_FAILED - x-delay must be a whole number of milliseconds, such as 5000, not %.40q", text)
 }
 
 // traceRefusal returns err, and shows it in traces unless it is nil.

@@ -204,11 +204,11 @@ func TestDelaysSurviveFailover(t *testing.T) {
 func TestDelayThatIsNoNumberIsRefused(t *testing.T) {
 	beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
 		q := ch.Queue(name(t, "q"))
-		for _, delay := range []any{"", "0", "-5", nil, true} {
+		for _, delay := range []any{"", "0", "-5.0", nil, true} {
 			ch.PutWith("", q, "at once", withDelay(delay))
 		}
 		ch.ExpectDepth(q, 5)
 		ch.PutWith("", q, "refused", withDelay("soon"))
-		ch.ExpectClose(amqp091.PreconditionFailed, amqp091.BasicPublishID, `x-delay must be a number of milliseconds, such as 5000, not "soon"`)
+		ch.ExpectClose(amqp091.PreconditionFailed, amqp091.BasicPublishID, `x-delay must be a whole number of milliseconds, such as 5000, not "soon"`)
 	})
 }

@@ -39,6 +39,7 @@ func UsesDelayID(properties amqp091.PropertyBytes) bool {
 }
 
 // MalformedDelay returns the value of x-delay if it is text that is not an integer, and otherwise nil.
+// Empty text, and a number that is not positive, ask for no delay.
 func MalformedDelay(properties amqp091.PropertyBytes) []byte {
 	if !bytes.Contains(properties, []byte(delayHeader)) {
 		return nil
@@ -46,6 +47,9 @@ func MalformedDelay(properties amqp091.PropertyBytes) []byte {
 	delay, _ := properties.Headers().Lookup(delayHeader)
 	text, _ := delay.Text()
 	if _, err := strconv.ParseInt(string(text), 10, 64); err == nil || len(text) == 0 {
+		return nil
+	}
+	if ms, err := strconv.ParseFloat(string(text), 64); err == nil && ms <= 0 {
 		return nil
 	}
 	return text
