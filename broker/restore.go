@@ -171,8 +171,8 @@ func (b *Broker) RestoreHoldingLinks(ctx context.Context, as *Inspection, client
 	return r.Summary, err
 }
 
-// ReleaseLinks starts the shovels and federation links that a restore or recovery has held, if the user of the
-// Inspection is an administrator. It fails with NotFound if they are not held.
+// ReleaseLinks starts the shovels and federation links that a restore or recovery has held, if the
+// user of the Inspection is an administrator. It fails with NotFound if they are not held.
 func (b *Broker) ReleaseLinks(ctx context.Context, as *Inspection, client Client) (err error) {
 	defer func() { b.control.audit.Action("links.release", actorOf(as.identity, client), err) }()
 	l, _, err := b.permitOnLeader(ctx, as.identity, auth.Administrator)

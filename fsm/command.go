@@ -122,6 +122,8 @@ type (
 	MemberBoot      = command.MemberBoot
 	Moved           = command.Moved
 	Run             = command.Run
+	Preview         = command.Preview
+	QueueEnd        = command.QueueEnd
 	Session         = command.Session
 	SettleKind      = command.SettleKind
 	Source          = command.Source

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
@@ -34,12 +33,12 @@ func (q *queue) hiddenQueues() []*queue {
 func (q *queue) hasMessages() bool { return q.countNewer(nil) > 0 }
 
 // newerRuns returns the sequences of q that a preview does not cover.
-func (q *queue) newerRuns(p command.Preview) []Run {
+func (q *queue) newerRuns(p Preview) []Run {
 	return []Run{{From: min(p.Last(q.number), q.messages.Last()) + 1, To: math.MaxInt64}}
 }
 
 // countNewer returns the number of messages in q and its hidden queues that a preview does not cover.
-func (q *queue) countNewer(p command.Preview) uint64 {
+func (q *queue) countNewer(p Preview) uint64 {
 	n := q.messages.CountLive(q.newerRuns(p))
 	for _, hidden := range q.hiddenQueues() {
 		n += hidden.countNewer(p)
@@ -47,17 +46,17 @@ func (q *queue) countNewer(p command.Preview) uint64 {
 	return n
 }
 
-func (q *queue) hiddenEnds() (ends command.Preview) {
+func (q *queue) hiddenEnds() (ends Preview) {
 	for _, hidden := range q.hiddenQueues() {
-		ends = append(ends, command.QueueEnd{Queue: hidden.number, Last: hidden.messages.Last()})
+		ends = append(ends, QueueEnd{Queue: hidden.number, Last: hidden.messages.Last()})
 	}
 	return ends
 }
 
 // Preview returns the text with which LimitToPreview tells the messages that q counts from later ones.
 func (q *QueueInfo) Preview() string {
-	p := append(command.Preview{{Queue: q.Number, Last: q.Next - 1}}, q.hiddenEnds...)
-	slices.SortFunc(p, func(a, b command.QueueEnd) int { return cmp.Compare(a.Queue, b.Queue) })
+	p := append(Preview{{Queue: q.Number, Last: q.Next - 1}}, q.hiddenEnds...)
+	slices.SortFunc(p, func(a, b QueueEnd) int { return cmp.Compare(a.Queue, b.Queue) })
 	return p.String()
 }
 
@@ -84,7 +83,7 @@ func (s *state) applyPreviewed(c *Previewed) Result {
 	return s.applyDeleteQueue(deletion)
 }
 
-func (s *state) purgePreviewed(c *Purge, p command.Preview) Result {
+func (s *state) purgePreviewed(c *Purge, p Preview) Result {
 	q := s.queues[c.Queue]
 	if q == nil {
 		return deletedQueue(c.Queue)
@@ -122,7 +121,7 @@ func (q *QueueInfo) Bounds() (list []string) {
 	settings.Policy, _ = table.Parse(q.Definition, nil)
 	rules := settings.Rules()
 	if rules.TTL >= 0 {
-		list = append(list, fmt.Sprintf("its messages expire after %v (message-ttl)", time.Duration(rules.TTL)*time.Millisecond))
+		list = append(list, fmt.Sprintf("its messages expire after %d ms (message-ttl)", rules.TTL))
 	}
 	effect := "drops its oldest messages"
 	if rules.Refuses() {

@@ -25,7 +25,7 @@ func (s *state) applyLeaderStarted(c *LeaderStarted) Result {
 	s.beginLeadership(c.Leader, c.Cold, c.Boots)
 	if c.Cold { // applications may need longer than the cluster to start again
 		for _, q := range s.queues {
-			if !s.isHeld(q) {
+			if q.autoDelete && !s.isHeld(q) && q.hasMessages() {
 				s.awaitNextConsumer(q)
 			}
 		}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/spool"
-	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store/segment"
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -113,7 +112,7 @@ type QueueInfo struct {
 	Paused    bool   // see PauseQueue
 	Scheduled uint64 // messages that are not due yet or wait for capacity; not among Messages
 
-	hiddenEnds command.Preview
+	hiddenEnds Preview
 }
 
 // BindingInfo describes a binding.

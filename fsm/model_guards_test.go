@@ -7,7 +7,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
-	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/tables/hold"
 )
 
@@ -52,7 +51,7 @@ func (d drawer) guardCommand() Command {
 		return d.raise()
 	}
 	q := d.queue()
-	upto := command.Preview{{Queue: q, Last: rapid.Uint64Range(0, 6).Draw(d.T, "last")}}
+	upto := Preview{{Queue: q, Last: rapid.Uint64Range(0, 6).Draw(d.T, "last")}}
 	switch drawOf(d, "guard", "pause", "recovery", "purge", "deletion") {
 	case "pause":
 		return &PauseQueue{Queue: drawOf(d, "paused queue", append(d.m.queueNumbers(), 0)...), Paused: d.bool("paused")}

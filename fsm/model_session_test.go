@@ -19,7 +19,7 @@ func (m *model) applySession(c Command) Result {
 			for i := range q.live {
 				q.live[i].claimed = false
 			}
-			if c.Cold && q.autoDelete && !m.isHeld(q) && m.featureLevel >= LevelGuards {
+			if c.Cold && q.autoDelete && len(q.live) > 0 && !m.isHeld(q) && m.featureLevel >= LevelGuards {
 				q.hadConsumer = false
 			}
 			m.keepReady(q)

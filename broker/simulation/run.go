@@ -196,7 +196,9 @@ func (n *Nemesis) drain(w *Workload) map[string]uint64 {
 			left, enqueued, names := uint64(0), map[string]uint64{}, []string(nil)
 			vhost, _ := m.Vhost("/")
 			for _, q := range m.Queues(vhost.Number) {
-				names = append(names, q.Name)
+				if awaitsConsumer := q.AutoDelete && !q.HadConsumer && q.Next > 1; !awaitsConsumer { // see rule 12
+					names = append(names, q.Name)
+				}
 				if slices.ContainsFunc(w.plans, func(p plan) bool { return p.name == q.Name }) {
 					left += q.Messages
 				}

@@ -122,7 +122,7 @@ func TestIfEmptyCountsUnacknowledgedMessages(t *testing.T) {
 func TestPauseNamesTheTTLAndTheLengthLimit(t *testing.T) {
 	nodeWithQueue(t)
 	runLines(t, "declare queue bounded --argument x-message-ttl=60000", "set policy short ^bounded max-length=50")
-	const want = "even while the queue is paused, its messages expire after 1m0s (message-ttl), " +
+	const want = "even while the queue is paused, its messages expire after 60000 ms (message-ttl), " +
 		"and it drops its oldest messages beyond a length of 50 (max-length)"
 	expectOutput(t, "pause bounded", 0, want)
 	expectOutput(t, "pause --matching . --yes", 0, "queue bounded: "+want)

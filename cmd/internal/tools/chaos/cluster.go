@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -37,6 +38,8 @@ const (
 // cluster is a set of node processes on a network that can be partitioned. Only the methods that
 // query nodes over HTTP are safe for concurrent use.
 type cluster struct {
+	killedAll atomic.Bool // all nodes were down at the same time
+
 	net        network.Network
 	nodes      []*node
 	httpClient *http.Client
@@ -281,14 +284,19 @@ func (c *cluster) names() (all []string) {
 
 // queues returns the names of all queues.
 func (c *cluster) queues(ctx context.Context) (names []string, err error) {
-	body, err := c.get(ctx, 0, "/api/queues?columns=name")
+	body, err := c.get(ctx, 0, "/api/queues?columns=name,auto_delete")
 	if err != nil {
 		return nil, err
 	}
-	var rows []struct{ Name string }
+	var rows []struct {
+		Name       string
+		AutoDelete bool `json:"auto_delete"`
+	}
 	err = json.Unmarshal(body, &rows)
 	for _, row := range rows {
-		names = append(names, row.Name)
+		if !row.AutoDelete || !c.killedAll.Load() { // after that, one with messages waits for a consumer
+			names = append(names, row.Name)
+		}
 	}
 	return names, err
 }

@@ -133,6 +133,7 @@ func (inj *injector) rejoin(ctx context.Context, node int) error {
 // killAll kills and restarts all nodes. Unlike a power failure, it does not lose unsynced writes,
 // because the kernel keeps running.
 func (inj *injector) killAll(ctx context.Context, _ int) error {
+	inj.cluster.killedAll.Store(true)
 	for _, i := range inj.rand.Perm(len(inj.cluster.nodes)) {
 		if err := inj.cluster.kill(i); err != nil {
 			return err
