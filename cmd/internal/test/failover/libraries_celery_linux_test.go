@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -30,7 +31,7 @@ func TestCeleryRecipe(t *testing.T) {
 	c := startCluster(t, 3)
 	leader, followers := c.Leader(), c.Followers()
 	leader.awaitLatestFeatureLevel()
-	r := newCeleryRecipe(c, followers[0])
+	r := newCeleryRecipe(c, followers[0], debianPython)
 	r.run(r.policy)
 	r.startWorker(r.workers[0], leader)
 	r.startWorker(r.workers[1], followers[0])
@@ -129,6 +130,9 @@ func (r *celeryRecipe) expectControlQueuesUntouched() {
 	r.python(fmt.Sprintf("from tasks import app\nassert len(app.control.ping(timeout=%f, limit=2)) == 2", minTimeout.Seconds()))
 }
 
+// debianPython has Celery 5.2.
+const debianPython = "/usr/bin/python3"
+
 // celeryRecipe runs the guide's commands in a directory that has its tasks.py.
 type celeryRecipe struct {
 	*cluster
@@ -138,7 +142,7 @@ type celeryRecipe struct {
 	workers        []string
 }
 
-func newCeleryRecipe(c *cluster, home *node) *celeryRecipe {
+func newCeleryRecipe(c *cluster, home *node, interpreter string) *celeryRecipe {
 	guide, err := os.ReadFile("../../../../docs/use/work-queues.md")
 	c.check(err)
 	probe, err := os.ReadFile(programs + "celery_probe.py")
@@ -152,7 +156,8 @@ func newCeleryRecipe(c *cluster, home *node) *celeryRecipe {
 		workers: strings.Split(strings.TrimSpace(blocks[2][1]), "\n")}
 	r.write("tasks.py", blocks[1][1]+"\n\n"+string(probe))
 	r.write("events", "")
-	r.write("celery", "#!/bin/sh\nexec /usr/bin/python3 -m celery \"$@\"\n")
+	r.write("interpreter", "#!/bin/sh\nexec "+interpreter+" \"$@\"\n")
+	r.write("celery", "#!/bin/sh\nexec interpreter -m celery \"$@\"\n")
 	r.write("warren", fmt.Sprintf("#!/bin/sh\nexec '%s' \"$@\" --timeout %v\n", warren, minTimeout))
 	return r
 }
@@ -175,31 +180,38 @@ func (r *celeryRecipe) command(line string, first *node) *exec.Cmd {
 	return cmd
 }
 
-func (r *celeryRecipe) run(line string) {
+func (r *celeryRecipe) run(line string) string {
 	r.t.Helper()
-	if out, err := r.command(line, r.home).CombinedOutput(); err != nil {
+	out, err := r.command(line, r.home).CombinedOutput()
+	if err != nil {
 		r.t.Fatalf("%s: %v\n%s", line, err, out)
 	}
+	return string(out)
 }
 
 func (r *celeryRecipe) python(program string) {
 	r.t.Helper()
 	r.write("program.py", program)
-	r.run("/usr/bin/python3 program.py")
+	r.run("interpreter program.py")
 }
 
-func (r *celeryRecipe) startWorker(line string, first *node) {
+// startWorker returns a function that kills the worker.
+func (r *celeryRecipe) startWorker(line string, first *node) (kill func()) {
 	var log bytes.Buffer
 	cmd := r.command("exec "+strings.TrimSuffix(line, " &"), first)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &log, &log, childAttributes()
 	cmd.SysProcAttr.Setpgid = true
 	r.check(cmd.Start())
-	r.t.Cleanup(func() {
+	kill = sync.OnceFunc(func() {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the worker and its pool
-		if _ = cmd.Wait(); r.t.Failed() {
+		_ = cmd.Wait()
+	})
+	r.t.Cleanup(func() {
+		if kill(); r.t.Failed() {
 			r.t.Logf("%s:\n%s", line, &log)
 		}
 	})
+	return kill
 }
 
 func (r *celeryRecipe) api(path string) ([]byte, error) {
@@ -208,7 +220,7 @@ func (r *celeryRecipe) api(path string) ([]byte, error) {
 
 func (r *celeryRecipe) awaitQueue(field string) {
 	r.t.Helper()
-	r.awaitAPI("queues/%2F/celery?columns=consumers,messages", field)
+	r.awaitAPI("queues/%2F/celery?columns=consumers,messages,messages_unacknowledged,messages_scheduled", field)
 }
 
 func (r *celeryRecipe) awaitAPI(path, field string) {
