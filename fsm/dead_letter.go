@@ -177,9 +177,10 @@ func (s *state) hasSpaceForDeadLetter(v *vhost, queues []*queue) bool {
 }
 
 // retains reports whether a dead letter stays in q until a queue accepts it. Only a queue's own delivery
-// limit may drop a message, and that limit may have been set since the default one was exceeded.
+// limit may drop a message, and that limit may have been set since the default one was exceeded. A
+// deleted queue retains nothing.
 func (s *state) retains(q *queue, sequence uint64, reason Reason) bool {
-	if q.rules.RetainDeadLetters || reason != DeliveryLimit || s.featureLevel < feature.DefaultDeliveryLimit {
+	if q.rules.RetainDeadLetters || q.draining || reason != DeliveryLimit || s.featureLevel < feature.DefaultDeliveryLimit {
 		return q.rules.RetainDeadLetters
 	}
 	counts, separate := annotation.ParseCounts(s.failures.Get(q.annotationKey(sequence)))

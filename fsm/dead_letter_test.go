@@ -44,3 +44,13 @@ func TestDeadLettersSurviveQueueDeletion(t *testing.T) {
 		w.is("queues", w.Totals().Queues, 1)
 	}
 }
+
+func TestDeletedQueueDoesNotRetainAMessageBeyondItsDeliveryLimit(t *testing.T) {
+	w := newTarget(t)
+	q := w.one(PutQueue{Vhost: 1, Name: "q",
+		Arguments: encodeTable("x-dead-letter-exchange", "missing", "x-delivery-limit", int32(0))}).Queue
+	w.publish("q", "a")
+	w.do(Settle{Queue: q, Kind: Return, Runs: []Run{{From: 1, To: 1}}}, DeleteQueue{Vhost: 1, Name: "q"})
+	w.do(DeadLetter{Queue: q, Sequence: 1, Message: Publish{RoutingKey: "q", Body: []byte("a")}})
+	w.is("queues with dead letters", len(w.DyingQueues()), 0)
+}
