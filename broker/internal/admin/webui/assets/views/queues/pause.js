@@ -5,6 +5,7 @@
 import { put } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { count, duration } from '../../lib/format.js';
+import { asText } from '../../lib/json.js';
 import { path } from '../../lib/url.js';
 import { formDialog } from '../../ui/dialog.js';
 import { button, notice } from '../../ui/layout.js';
@@ -30,7 +31,7 @@ export function bounds(queue) {
   /** @type {(key: string, describe: (value: number) => string) => string[]} */
   const bound = (key, describe) => {
     const values = [queue.arguments[`x-${key}`], queue.effective_policy_definition[key]]
-      .map((value) => Number(value ?? -1))
+      .map((value) => Number(asText(value ?? -1)))
       .filter((value) => value >= 0);
     return values.length > 0 ? [describe(Math.min(...values))] : [];
   };
