@@ -8,7 +8,7 @@ import "github.com/warrenmq/warren/fsm/internal/tables/delayid"
 type delayGrowth struct {
 	copies  map[scopedID]int // the most that have each ID, if that is more than now
 	ids     int
-	queues  map[newScheduleQueue]bool
+	queues  map[targetedKey]bool
 	inVhost map[*vhost]uint64 // bytes
 }
 
@@ -17,15 +17,10 @@ type scopedID struct {
 	id    delayid.ID
 }
 
-type newScheduleQueue struct {
-	target *queue
-	key    scheduleKey
-}
-
 // grow adds bytes to v, and reports whether its max-topology-bytes allows that.
 func (g *delayGrowth) grow(s *state, v *vhost, bytes uint64) bool {
 	if g.inVhost == nil {
-		g.copies, g.queues, g.inVhost = map[scopedID]int{}, map[newScheduleQueue]bool{}, map[*vhost]uint64{}
+		g.copies, g.queues, g.inVhost = map[scopedID]int{}, map[targetedKey]bool{}, map[*vhost]uint64{}
 	}
 	g.inVhost[v] += bytes
 	return v.limits.allows(limitTopologyBytes, v.usage.topology.Bytes+s.delayIDs.VhostBytes(v.number)+g.inVhost[v])
@@ -36,8 +31,8 @@ func (s *state) checkDelayLimits(g *delayGrowth, e *exchange) Result {
 	r := &s.router
 	for _, early := range r.scheduled {
 		// A queue's first schedule queue is always allowed, because the queues are limited too.
-		n := newScheduleQueue{early.target, scheduleKey{exchange: e.name}}
-		if n.target.scheduled == nil || n.target.newestScheduleQueue(n.key) != nil || g.queues[n] {
+		n := targetedKey{early.target, scheduleKey{exchange: e.name}}
+		if n.target.scheduled == nil || e.vhost.newestScheduled[n] != nil || g.queues[n] {
 			continue
 		}
 		if !g.grow(s, e.vhost, scheduleQueueSize(n.key.arguments(n.target)).Bytes()) {

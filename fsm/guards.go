@@ -23,10 +23,7 @@ func (q *queue) hiddenQueues() []*queue {
 	if q.deferral != nil {
 		hidden = append(hidden, q.deferral)
 	}
-	for _, part := range q.scheduled.all() {
-		hidden = append(hidden, part)
-	}
-	return hidden
+	return append(hidden, q.scheduled.all()...)
 }
 
 // hasMessages reports whether deleting q would remove a message.
@@ -92,7 +89,7 @@ func (s *state) purgePreviewed(c *Purge, p Preview) Result {
 	if r.Code != OK {
 		return r
 	}
-	for _, part := range sortedQueues(q.scheduled.all()) {
+	for _, part := range q.scheduled.sorted() {
 		if last := min(p.Last(part.number), part.messages.Last()); last > 0 {
 			r.Messages += s.applyDeleteMessages(&DeleteMessages{Queue: part.number, Runs: []Run{{From: 1, To: last}}}).Messages
 		}

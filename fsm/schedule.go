@@ -199,7 +199,7 @@ func refuseScheduled(q *queue) Result {
 
 // discardScheduled removes the scheduled messages of q, and returns their number.
 func (s *state) discardScheduled(q *queue) (n uint64) {
-	for _, part := range sortedQueues(q.scheduled.all()) {
+	for _, part := range q.scheduled.sorted() {
 		n += part.messages.Len()
 		s.deleteQueue(part)
 	}

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
@@ -48,33 +47,48 @@ func parseScheduleArguments(arguments []byte) (k scheduleKey, target string) {
 // scheduleSet holds the schedule queues of a target or of an exchange's name. It is derived state, and
 // nil if there are none.
 type scheduleSet struct {
-	queues   map[uint64]*queue
-	newest   map[scheduleKey]*queue // only for a target
-	messages uint64                 // as of the last entry
+	queues   []*queue // in no order; most sets have one, for which a map would take ten times the memory
+	messages uint64   // as of the last entry
 }
 
-func (x *scheduleSet) with(q *queue) *scheduleSet {
+// scheduleRole selects one of the two sets that contain a schedule queue.
+type scheduleRole int
+
+const (
+	ofTarget scheduleRole = iota
+	ofExchange
+)
+
+func (x *scheduleSet) with(q *queue, role scheduleRole) *scheduleSet {
 	if x == nil {
-		x = &scheduleSet{queues: map[uint64]*queue{}}
+		x = new(scheduleSet)
 	}
-	x.queues[q.number] = q
+	q.inScheduleSets[role] = int32(len(x.queues))
+	x.queues = append(x.queues, q)
 	return x
 }
 
-func (x *scheduleSet) without(q *queue) *scheduleSet {
-	delete(x.queues, q.number)
-	if len(x.queues) == 0 {
+func (x *scheduleSet) without(q *queue, role scheduleRole) *scheduleSet {
+	last, at := len(x.queues)-1, q.inScheduleSets[role]
+	x.queues[last].inScheduleSets[role] = at
+	x.queues[at] = x.queues[last]
+	if x.queues = slices.Delete(x.queues, last, last+1); last == 0 {
 		return nil
 	}
 	return x
 }
 
-// all returns the queues by number.
-func (x *scheduleSet) all() map[uint64]*queue {
+// all returns the queues in no order. The result is valid until the set changes.
+func (x *scheduleSet) all() []*queue {
 	if x == nil {
 		return nil
 	}
 	return x.queues
+}
+
+// sorted returns a copy of the queues, in ascending order of number.
+func (x *scheduleSet) sorted() []*queue {
+	return slices.SortedFunc(slices.Values(x.all()), func(a, b *queue) int { return cmp.Compare(a.number, b.number) })
 }
 
 func (x *scheduleSet) total() uint64 {
@@ -84,17 +98,15 @@ func (x *scheduleSet) total() uint64 {
 	return x.messages
 }
 
-// newestScheduleQueue returns the schedule queue that was last created for a key, or nil.
-func (q *queue) newestScheduleQueue(k scheduleKey) *queue {
-	if q.scheduled == nil {
-		return nil
-	}
-	return q.scheduled.newest[k]
+// targetedKey selects the schedule queues of one target that have one key.
+type targetedKey struct {
+	target *queue
+	key    scheduleKey
 }
 
 // scheduleQueueOf returns the queue for a target's next scheduled message, creating it if necessary.
 func (s *state) scheduleQueueOf(target *queue, k scheduleKey) *queue {
-	q := target.newestScheduleQueue(k)
+	q := target.vhost.newestScheduled[targetedKey{target, k}]
 	if q == nil || q.messages.Last() >= MaxScheduledSequence {
 		q = &queue{number: s.nextNumber(), vhost: target.vhost, durable: true, unusedSince: s.clock, arguments: k.arguments(target)}
 		s.insertQueue(q)
@@ -108,11 +120,8 @@ func (v *vhost) addScheduleQueue(q, target *queue, k scheduleKey) {
 		return
 	}
 	q.target, q.scheduleKey = target, &k
-	target.scheduled, v.scheduled[k.exchange] = target.scheduled.with(q), v.scheduled[k.exchange].with(q)
-	if target.scheduled.newest == nil {
-		target.scheduled.newest = map[scheduleKey]*queue{}
-	}
-	target.scheduled.newest[k] = q
+	target.scheduled, v.scheduled[k.exchange] = target.scheduled.with(q, ofTarget), v.scheduled[k.exchange].with(q, ofExchange)
+	v.newestScheduled[targetedKey{target, k}] = q
 	v.scheduleQueues++
 }
 
@@ -120,10 +129,10 @@ func (v *vhost) addScheduleQueue(q, target *queue, k scheduleKey) {
 func (s *state) forgetScheduleQueue(q *queue) {
 	v, target, k := q.vhost, q.target, *q.scheduleKey
 	s.count(q, 0, 0)
-	if target.scheduled.newest[k] == q {
-		delete(target.scheduled.newest, k)
+	if key := (targetedKey{target, k}); v.newestScheduled[key] == q {
+		delete(v.newestScheduled, key)
 	}
-	target.scheduled, v.scheduled[k.exchange] = target.scheduled.without(q), v.scheduled[k.exchange].without(q)
+	target.scheduled, v.scheduled[k.exchange] = target.scheduled.without(q, ofTarget), v.scheduled[k.exchange].without(q, ofExchange)
 	if v.scheduled[k.exchange] == nil {
 		delete(v.scheduled, k.exchange)
 	}
@@ -183,7 +192,7 @@ func (m *Machine) ExchangeScheduleQueues(vhost uint64, exchange string) []Schedu
 
 func listScheduleQueues(m *Machine, find func(*state) *scheduleSet) (list []ScheduleQueue) {
 	m.mu.RLock()
-	queues := slices.Collect(maps.Values(find(stateOf(m)).all()))
+	queues := slices.Clone(find(stateOf(m)).all())
 	m.mu.RUnlock()
 	for _, q := range queues { // these fields are immutable
 		list = append(list, ScheduleQueue{Number: q.number, Target: q.target.name, Admitted: q.scheduleKey.admitted})

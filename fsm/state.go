@@ -143,8 +143,9 @@ type vhost struct {
 	delayOrder  delayOrder           // derived
 	deferrals   deferralIndex        // derived
 
-	scheduled      map[string]*scheduleSet // derived: by the name of the exchange
-	scheduleQueues int                     // derived: their number
+	scheduled       map[string]*scheduleSet // derived: by the name of the exchange
+	newestScheduled map[targetedKey]*queue  // derived: the schedule queue that was created last
+	scheduleQueues  int                     // derived: their number
 }
 
 // exchange is an AMQP exchange. The default exchange has an empty name and no bindings, and routes
@@ -228,12 +229,13 @@ type queue struct {
 	inAll            *list.Element        // element in state.byNumber
 	inTransient      *list.Element        // element in state.drop.queues
 	inExclusive      *list.Element
-	visited          uint64 // last routing pass that reached the queue, so several bindings enqueue one copy
-	inDelayOrder     int32  // position in vhost.delayOrder plus one; 0 if not listed
-	touched          bool   // the current entry modified the queue; listed in state.touched
-	timed            bool   // the queue has messages that may expire; listed in state.timed
-	grown            bool   // the current entry added messages; listed in applyContext.grown
-	died             bool   // the current entry produced dead letters; listed in applyContext.died
+	visited          uint64   // last routing pass that reached the queue, so several bindings enqueue one copy
+	inDelayOrder     int32    // position in vhost.delayOrder plus one; 0 if not listed
+	inScheduleSets   [2]int32 // positions of a schedule queue, by scheduleRole
+	touched          bool     // the current entry modified the queue; listed in state.touched
+	timed            bool     // the queue has messages that may expire; listed in state.timed
+	grown            bool     // the current entry added messages; listed in applyContext.grown
+	died             bool     // the current entry produced dead letters; listed in applyContext.died
 	gone             bool
 }
 

@@ -30,7 +30,8 @@ func (s *state) insertVhost(number uint64, name string, limits resourceLimits) *
 	v := &vhost{number: number, name: name, limits: limits, exchanges: make(map[string]*exchange), queues: make(map[string]*queue),
 		bindings: make(map[bindingKey]*binding), delayedByExchange: make(map[string]uint64),
 		delayQueues: make(map[*exchange]*queue), scheduled: make(map[string]*scheduleSet),
-		policies: s.policies.AddVhost(number, name)}
+		newestScheduled: make(map[targetedKey]*queue),
+		policies:        s.policies.AddVhost(number, name)}
 	s.vhosts[number], s.vhostNames[name] = v, v
 	v.hash = v.digest()
 	s.sum += v.hash
