@@ -24,17 +24,24 @@ var delayedMessages = fixture{cases: []benchCase{
 // errTooEarly means that messages were due before the measurement began.
 var errTooEarly = errors.New("the messages were due too early")
 
-// releaseDelayed keeps the cost of publishing out of the measurement. If publishing takes longer
-// than the delay, it starts over with more time.
+// dueHeaders returns the headers that keep a message waiting until a time.
+type dueHeaders func(due time.Time) object
+
 func (c *cluster) releaseDelayed(ctx context.Context) (sample, error) {
 	if _, err := c.ch.DeclareQueue(ctx, client.Queue{Name: delayedQueue, Durable: true}); err != nil {
 		return sample{}, err
 	}
+	return c.release(ctx, func(due time.Time) object { return object{"x-delay": max(time.Until(due).Milliseconds(), 1)} })
+}
+
+// release keeps the cost of publishing out of the measurement. If publishing takes longer than the
+// delay, it starts over with more time.
+func (c *cluster) release(ctx context.Context, headers dueHeaders) (sample, error) {
 	count := delayedPerN * c.n
 	delay := 8*c.window + time.Duration(count)*publishTime
 	for {
 		began := time.Now()
-		s, err := c.releaseAt(ctx, count, began.Add(delay))
+		s, err := c.releaseAt(ctx, count, began.Add(delay), headers)
 		if !errors.Is(err, errTooEarly) {
 			return s, err
 		}
@@ -45,10 +52,9 @@ func (c *cluster) releaseDelayed(ctx context.Context) (sample, error) {
 	}
 }
 
-func (c *cluster) releaseAt(ctx context.Context, count int, due time.Time) (sample, error) {
+func (c *cluster) releaseAt(ctx context.Context, count int, due time.Time, headers dueHeaders) (sample, error) {
 	_, err := c.publish(ctx, "", count, func(i int) publication {
-		headers := map[string]any{"x-delay": max(time.Until(due).Milliseconds(), 1)}
-		return publication{delayedQueue, client.Message{Headers: headers, Body: smallBody(i)}}
+		return publication{delayedQueue, client.Message{Headers: headers(due), Body: smallBody(i)}}
 	})
 	if err != nil {
 		return sample{}, err

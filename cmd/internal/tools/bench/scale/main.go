@@ -104,7 +104,7 @@ type benchCase struct {
 	run         func(*cluster, context.Context) (sample, error)
 }
 
-var fixtures = []fixture{topology, exclusiveQueues, smallQueues, delayedMessages, largeNative, largeAMQP, tenants, fairKeys}
+var fixtures = []fixture{topology, exclusiveQueues, smallQueues, delayedMessages, scheduledJobs, largeNative, largeAMQP, tenants, fairKeys}
 
 // selectCases returns the fixtures with only the named cases, or all of them if there are no names.
 // A name also selects the cases whose names continue it with a hyphen.
