@@ -427,6 +427,31 @@ func TestRepeatedPurgeReportsItsFirstCount(t *testing.T) {
 	})
 }
 
+func TestRepeatedPurgeKeepsNewerScheduledMessages(t *testing.T) {
+	simulate(t, func(s *simulated) {
+		network, conn, ch := s.dialThroughCutter("cut")
+		defer conn.Close(s.ctx)
+		s.send("q", "a")
+		s.check(s.conn.PutPolicy(s.ctx, client.Policy{Name: "due", Pattern: "q", Definition: map[string]any{"deliver-at-header": "eta"}}))
+		network.set(native.TypePurge)
+		purged := make(chan error, 1)
+		go func() {
+			_, err := ch.Purge(s.ctx, "q")
+			purged <- err
+		}()
+		<-network.cut
+		_, err := s.ch.Publish(s.ctx, "", "q", client.Message{Headers: map[string]any{"eta": time.Now().Add(time.Hour).UnixMilli()}})
+		s.check(err)
+		network.set(0)
+		if err := <-purged; !errors.Is(err, client.ErrOutcomeUnknown) {
+			s.Errorf("got %v, want ErrOutcomeUnknown", err)
+		}
+		if n, err := ch.Purge(s.ctx, "q"); n != 2 || err != nil {
+			s.Errorf("a new purge removed %d messages, want 2: %v", n, err)
+		}
+	})
+}
+
 func TestRepeatedMoveReportsThatItsCountIsIncomplete(t *testing.T) {
 	simulate(t, func(s *simulated) {
 		network, conn, _ := s.dialThroughCutter("cut")

@@ -60,7 +60,7 @@ func TestOversizedAndNewerAreRefused(t *testing.T) {
 }
 
 func FuzzRecords(f *testing.F) {
-	for _, r := range []Record{beat.Record(), message.Record()} {
+	for _, r := range []Record{beat.Record(), message.Record(), Scheduled{message, beat.Time}.Record()} {
 		f.Add(encode(r))
 		f.Add(r.Data)
 	}
@@ -70,6 +70,9 @@ func FuzzRecords(f *testing.F) {
 		}
 		if m, err := (Record{Kind: KindMessage, Data: data}).Message(); err == nil && !bytes.HasPrefix(data, m.Record().Data) {
 			t.Errorf("got %+v", m)
+		}
+		if s, err := (Record{Kind: KindScheduled, Data: data}).Scheduled(); err == nil && !bytes.HasPrefix(data, s.Record().Data) {
+			t.Errorf("got %+v", s)
 		}
 		if h, err := (Record{Kind: KindHeartbeat, Data: data}).Heartbeat(); err == nil && !bytes.HasPrefix(data, h.Record().Data) {
 			t.Errorf("got %+v", h)

@@ -78,3 +78,18 @@ func TestRestoreDoesNotCountTheMessagesOfExclusiveQueues(t *testing.T) {
 	}
 	expectOutput(t, "restore --queue private --into saved --timeout 1m --from "+path+" --servers "+target.native, 0, "messages 2")
 }
+
+func TestRestoredQueueKeepsTheDueTimesOfScheduledMessages(t *testing.T) {
+	nodeWithQueue(t)
+	path, due := filepath.Join(t.TempDir(), "backup"), time.Now().UTC().Truncate(time.Hour).Add(24*time.Hour+30*time.Minute)
+	warren(t, "", "set", "policy", "due", "^q$", "deliver-at-header=eta")
+	warren(t, "1\n2\n", "publish", "", "q", "--header", "eta="+due.Format(time.RFC3339))
+	warren(t, "3\n", "publish", "", "q")
+	warren(t, "", "backup", "--to", path)
+
+	expectOutput(t, "restore --queue q --into saved --timeout 1m --from "+path, 0, "messages 3")
+	expectOutput(t, "explain saved", 0, "1 ready, 2 scheduled")
+	if out := warren(t, "", "peek", "saved", "--scheduled"); strings.Count(out, due.Format("2006-01-02T15:")) != 2 {
+		t.Errorf("want two messages that are due at %v, got:\n%s", due, out)
+	}
+}

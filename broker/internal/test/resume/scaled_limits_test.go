@@ -55,6 +55,25 @@ func TestReplicatedLimitsFollowTheSmallestBudget(t *testing.T) {
 	})
 }
 
+func TestDelayIDLimitFollowsTheSmallestBudget(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := nodetest.Start(t, 3, withBudgets(1024, 128, 512))
+		for _, budget := range []uint64{128 << 20, 256 << 20} {
+			c.Nodes[1].Config.Memory.Budget = budget
+			c.Nodes[1].Restart()
+			c.AwaitFeatureLevel()
+			c.Await(fmt.Sprint("the limit for ", budget, " bytes"), func() bool {
+				m := c.Leader().Machine()
+				_, needed := m.DelayIDLimit(budget)
+				_, limited := m.DelayIDLimit(0)
+				return limited && !needed
+			})
+		}
+		c.AwaitConvergence()
+	})
+}
+
 func TestConnectionLimitFollowsTheSmallestBudget(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

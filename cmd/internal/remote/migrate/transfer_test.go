@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -99,6 +100,19 @@ func TestMessagesThatCannotMoveStayAndAreExplained(t *testing.T) {
 	wantLeft(t, result, "single", 3, "single active consumer")
 	if result.Complete || result.Left != 15 || result.Excluded != 4 || len(to.shovels()) > 0 {
 		t.Errorf("got %+v", result)
+	}
+}
+
+func TestScheduledMessagesAreReportedAsLeft(t *testing.T) {
+	from, _, o := startPair(t)
+	from.put(`{"pattern": "jobs", "definition": {"deliver-at-header": "eta"}}`, "policies", "/", "due")
+	from.fill("jobs", 1, nil)
+	publish(t, from.channel("/"), "", "jobs", 2, amqp.Table{"eta": time.Now().Add(24 * time.Hour).UnixMilli()})
+
+	plan, result := migrate(t, o)
+	wantFinding(t, plan.Skipped, "Delayed", `queue "jobs"`)
+	if want := (Delayed{Vhost: "/", Queue: "jobs", Messages: 2}); result.Complete || len(result.Delayed) != 1 || result.Delayed[0] != want {
+		t.Errorf("got %+v, want it incomplete because of %+v", result, want)
 	}
 }
 

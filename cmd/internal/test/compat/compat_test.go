@@ -126,6 +126,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkCombinedPolicies(t, n.Machine(), level)
 	checkVhostSetup(t, n.Machine(), level)
 	checkWorkQueues(t, n, level)
+	checkScheduled(t, n, level)
 	checkRestoredBodies(t, n, level)
 	if level >= levelRandomExchange {
 		n.inEachVhost(t, checkRandom)
@@ -143,6 +144,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	n.inEachVhost(t, checkTimersFired, checkAbandoned)
 	n.inEachImported(t, level, checkImportedDelays)
 	checkScheduledArrived(t, n, level)
+	checkScheduledJobsArrived(t, n, level)
 	n.inEachWithStreams(t, level, checkStreamsAged)
 	if level >= fsm.LevelMQTT {
 		n.inEachVhost(t, checkMQTTTimersFired)

@@ -64,6 +64,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	writeDefaultDeliveryLimit(t, w)
 	writeVhostSetup(t, w, v)
 	writeCombinedPolicies(t, w)
+	writeScheduled(t, w)
 	writeWorkQueues(t, w, v)
 	writeAnnotations(t, w, v)
 	writeRequeues(t, w, v)

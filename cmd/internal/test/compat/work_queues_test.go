@@ -17,7 +17,7 @@ func writeWorkQueues(t *testing.T, w *writer, v variant) {
 	s.queue("work-scheduled", nil)
 	s.request("PUT", "policies/%2F/work", `{"pattern": "^work-", "definition": {"delivery-rate": "100/s", "max-unacked": 20,
 		"fair-key": "tenant", "delivery-rate-per-key": "50/s", "max-unacked-per-key": 2, "deliver-at-header": "eta"}}`)
-	s.publish("", "work-scheduled", message("eta", table{"eta": time.Now().Add(scheduledAhead).Format(time.RFC3339Nano)}))
+	s.publish("", "work-scheduled", message("eta", table{"eta": time.Now().Add(scheduledAhead - time.Minute).Format(time.RFC3339Nano)}))
 	for _, id := range []string{"kept", "replaced", "cancelled", "gone", "kept"} {
 		s.publish("", "work-scheduled", message(id, table{"x-delay": scheduledAhead, client.DelayIDHeader: id}))
 	}
