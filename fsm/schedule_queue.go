@@ -169,6 +169,8 @@ type ScheduleQueue struct {
 }
 
 // ScheduleQueues returns, in ascending order of number, those that hold the scheduled messages of a queue.
+//
+//go:noinline
 func (m *Machine) ScheduleQueues(number uint64) []ScheduleQueue {
 	return listScheduleQueues(m, func(s *state) *scheduleSet {
 		if q := s.queues[number]; q != nil {

@@ -54,6 +54,7 @@ warren consume events --offset first`,
 	"peek": `warren peek orders --header customer=7 --limit 5
 
 # The messages that the default exchange delays for the queue reminders.
+warren peek reminders --scheduled
 warren peek --delayed '' --key reminders`,
 
 	"get":     `warren get orders --requeue`,
