@@ -55,6 +55,9 @@ func (q *queue) digestWithoutMessages() uint64 {
 	if q.pendingClaims != 0 {
 		h = digest.Mix(h, q.pendingClaims)
 	}
+	if q.uncountedUpto != 0 {
+		h = digest.Mix(digest.Bools(h, false), q.uncountedUpto)
+	}
 	if q.paused {
 		h = digest.Bools(h, true)
 	}

@@ -238,6 +238,9 @@ func (v *stateView) complete() *image {
 		if l := v.queues[n].earlierTTLs; l != nil {
 			i.earlierTTLs = append(i.earlierTTLs, msgstore.EarlierTTLImage{Queue: i.Queues[n].Number, TTLs: l})
 		}
+		if upto := v.queues[n].uncountedUpto; upto != 0 {
+			i.v30.Uncounted = append(i.v30.Uncounted, uncountedImage{Queue: i.Queues[n].Number, Upto: upto})
+		}
 		if v.queues[n].paused {
 			i.workQueues.Paused = append(i.workQueues.Paused, i.Queues[n].Number)
 		}
@@ -267,6 +270,7 @@ func (i *image) sort() {
 	})
 	slices.SortFunc(i.v17.Marks, func(a, b marks.Image) int { return cmp.Compare(a.Queue, b.Queue) })
 	slices.Sort(i.workQueues.Paused)
+	slices.SortFunc(i.v30.Uncounted, func(a, b uncountedImage) int { return cmp.Compare(a.Queue, b.Queue) })
 	slices.SortFunc(i.Uploads, func(a, b upload.Image) int {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Session, b.Session), cmp.Compare(a.Number, b.Number))
 	})
@@ -297,6 +301,7 @@ func (i *image) pieces() [][]byte {
 type queueView struct {
 	fixed                               *queue // only the fields that fixedDigest covers may be read
 	mark, redeliveryMark, pendingClaims uint64
+	uncountedUpto                       uint64
 	unusedSince                         int64
 	hadConsumer, inUse, draining        bool
 	paused                              bool
@@ -311,7 +316,7 @@ func (q *queue) view() queueView {
 	return queueView{fixed: q, mark: q.mark, redeliveryMark: q.redeliveryMark, pendingClaims: q.pendingClaims,
 		unusedSince: q.unusedSince, hadConsumer: q.hadConsumer, inUse: q.inUse, draining: q.draining,
 		arrivals: q.messages.Arrivals(), marks: q.marks, mqtt: q.mqtt.Clone(), hold: q.hold,
-		earlierTTLs: q.messages.EarlierTTLs(), paused: q.paused}
+		earlierTTLs: q.messages.EarlierTTLs(), paused: q.paused, uncountedUpto: q.uncountedUpto}
 }
 
 func (v *queueView) image() queueImage {

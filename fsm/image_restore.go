@@ -81,6 +81,10 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 			return fmt.Errorf("%w: queue %d has invalid earlier TTLs", store.ErrManifest, e.Queue)
 		}
 	}
+	uncounted := map[uint64]uint64{}
+	for _, u := range i.v30.Uncounted {
+		uncounted[u.Queue] = u.Upto
+	}
 	ofMQTT, holds := i.mqttQueues.queues(), i.holds.ByNumber()
 	for _, q := range i.Queues {
 		v, m := s.vhosts[q.Vhost], queues[q.Number]
@@ -95,7 +99,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		}
 		_, paused := slices.BinarySearch(i.workQueues.Paused, q.Number)
 		s.insertQueue(&queue{number: q.Number, vhost: v, name: q.Name, durable: q.Durable, paused: paused,
-			exclusive: q.Exclusive, autoDelete: q.AutoDelete,
+			exclusive: q.Exclusive, autoDelete: q.AutoDelete, uncountedUpto: uncounted[q.Number],
 			arguments: q.Arguments, owner: Session{Term: q.OwnerTerm, Number: q.OwnerNumber}, mark: q.Mark, redeliveryMark: q.Suspicion,
 			hadConsumer: q.HadConsumer, inUse: q.InUse, unusedSince: q.UnusedSince, hold: holds[q.Number],
 			pendingClaims: q.Awaited, draining: q.Lingers, marks: marks[q.Number], mqtt: ofMQTT[q.Number], messages: *m})

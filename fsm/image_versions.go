@@ -91,7 +91,8 @@ type sectionV30 struct {
 
 	Combinable   policy.CombinableImages
 	DelayIDLimit uint32
-	DelayOrigins [][]byte // one for each of workQueuesSection.DelayIDs
+	DelayOrigins [][]byte         // one for each of workQueuesSection.DelayIDs
+	Uncounted    []uncountedImage // ascending by queue
 }
 
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the

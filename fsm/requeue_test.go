@@ -34,19 +34,53 @@ func TestUncountedRequeuesSurviveRestores(t *testing.T) {
 	w.is("bytes after the third failure", stateOf(target.Machine).failures.Bytes(), uint64(0))
 }
 
+// fillFailures fills the table of counts with entries for sequences that q has not reached.
+func (w *harness) fillFailures(q *queue) (empty func()) {
+	table, filler, sequence := &stateOf(w.Machine).failures, make([]byte, MaxAnnotationBytes), uint64(100)
+	for ; len(filler) > 0; sequence++ {
+		if table.Put(1, q.annotationKey(sequence), filler, 0) != nil {
+			filler = filler[:len(filler)/2]
+		}
+	}
+	return func() {
+		for ; sequence >= 100; sequence-- {
+			table.Remove(q.annotationKey(sequence))
+		}
+	}
+}
+
 func TestRequeueKeepsAMessageWhenTheTableIsFull(t *testing.T) {
 	w := newTarget(t)
 	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-delivery-limit", int32(0))},
 		Publish{Vhost: 1, RoutingKey: "q"})
 	q := stateOf(w.Machine).queues[w.queueNumber("q")]
-	filler := make([]byte, MaxAnnotationBytes)
-	for sequence := uint64(2); len(filler) > 0; sequence++ {
-		if stateOf(w.Machine).failures.Put(1, q.annotationKey(sequence), filler, 0) != nil {
-			filler = filler[:len(filler)/2]
-		}
-	}
+	w.fillFailures(q)
 	stateOf(w.Machine).requeue(q, 1, Requeue)
 	w.is("counts", w.firstCounts(q.number), [2]uint32{1, 0})
+}
+
+func TestRequeuesThatTheFullTableMissedAreNoFailures(t *testing.T) {
+	w := newTarget(t)
+	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-delivery-limit", int32(2))},
+		Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 2)})
+	q := stateOf(w.Machine).queues[w.queueNumber("q")]
+	empty := w.fillFailures(q)
+	for _, kind := range []SettleKind{Unseen, Requeue, Unseen, Return} {
+		stateOf(w.Machine).requeue(q, 1, kind)
+	}
+	w.is("messages after one failure", q.messages.Len(), uint64(1))
+	empty()
+	w.do(Publish{Vhost: 1, RoutingKey: "q", Properties: properties(nil, 2)})
+	w.reload()
+	target := newTarget(t)
+	target.restoreFrom(w, FinishRestore{})
+	v, _ := target.Vhost("/")
+	for _, want := range []uint64{2, 2, 0} { // both get their three attempts
+		restored, _ := target.Queue(v.Number, "q")
+		target.do(Settle{Queue: restored.Number, Kind: Return, Runs: []Run{{From: 1, To: 2}}})
+		restored, _ = target.Queue(v.Number, "q")
+		w.is("messages", restored.Messages, want)
+	}
 }
 
 func TestUnseenDeliveriesUseNoAttemptAndNoBackoff(t *testing.T) {

@@ -158,7 +158,7 @@ func (s *state) releaseScheduled(q *queue, c *Release, body []byte) Result {
 		sequence := target.messages.NextSequence()
 		s.enqueueRouted(target, &p)
 		if q.messages.Deliveries(c.Sequence) > 0 && target.messages.CountDelivery(sequence, true) {
-			_ = s.putCounts(target, sequence, annotation.Counts{Unseen: 1}) // with a full table, it is a failure
+			s.recordCounts(target, sequence, annotation.Counts{Unseen: 1})
 		}
 	}
 	s.entry.capacityChecked = false

@@ -8,14 +8,17 @@ import (
 
 // The index counts every requeue of a message, because that count identifies a delivery across leaders
 // (rule 28). From a message's first Requeue or Unseen on, state.failures counts its failed and its
-// unseen deliveries separately.
+// unseen deliveries separately. If that table was full, the message's earlier requeues count as unseen.
 
 // requeue makes a live message ready again, unless a failure exceeds its delivery limit.
 func (s *state) requeue(q *queue, sequence uint64, kind SettleKind) {
 	failed := kind == Return || s.featureLevel < LevelRequeue
 	unseen := !failed && kind == Unseen
 	counts, separate := annotation.ParseCounts(s.failures.Get(q.annotationKey(sequence)))
-	if !separate {
+	unknown := !separate && sequence <= q.uncountedUpto
+	if unknown {
+		counts.Unseen = q.messages.Deliveries(sequence)
+	} else if !separate {
 		counts.Failures = q.messages.Deliveries(sequence)
 	}
 	if failed {
@@ -23,13 +26,13 @@ func (s *state) requeue(q *queue, sequence uint64, kind SettleKind) {
 	} else if unseen {
 		counts.Unseen = min(counts.Unseen+1, msgstore.MaxDeliveryCount)
 	}
-	if separate || !failed && q.takesAnnotations() { // a change of only Failures does not grow the entry
-		separate = s.putCounts(q, sequence, counts) == nil || separate
+	if separate || (!failed || unknown) && q.takesAnnotations() { // a change of only Failures does not grow the entry
+		separate = s.recordCounts(q, sequence, counts) || separate
 	}
 	q.messages.Unclaim(sequence)
 	q.messages.CountDelivery(sequence, s.featureLevel >= LevelSessions)
 	requeues := q.messages.Deliveries(sequence)
-	if !separate { // also if the table is full
+	if !separate && !unknown { // also if the table is full
 		counts.Failures = requeues
 	}
 	if limit := s.deliveryLimit(q); failed && limit >= 0 && int64(counts.Failures) > limit {
@@ -47,6 +50,24 @@ func (s *state) requeue(q *queue, sequence uint64, kind SettleKind) {
 	} else if s.featureLevel >= feature.ClaimsExempt {
 		q.claimNext(sequence)
 	}
+}
+
+// recordCounts is putCounts for a requeue. If the table is full, it returns false, and q remembers that
+// the message may have requeues that were no failures.
+func (s *state) recordCounts(q *queue, sequence uint64, n annotation.Counts) bool {
+	err := s.putCounts(q, sequence, n)
+	if err != nil && s.featureLevel >= feature.Guards {
+		q.uncountedUpto = max(q.uncountedUpto, sequence)
+	}
+	return err == nil
+}
+
+// uncountedImage is the uncountedUpto of a queue in a snapshot.
+type uncountedImage struct {
+	//lint:ignore U1000 msgpack reads its tag
+	_msgpack struct{} `msgpack:",as_array"`
+
+	Queue, Upto uint64
 }
 
 // putCounts stores the counts of a message until it leaves q.

@@ -199,6 +199,7 @@ type queue struct {
 	inUse          bool
 	unusedSince    int64  // time of the last use in Unix ms; 0 while in use
 	pendingClaims  uint64 // number of future messages reserved for waiting consumers; see Claim
+	uncountedUpto  uint64 // last sequence whose counts did not fit into state.failures
 	paused         bool   // see PauseQueue
 	draining       bool   // deleted, but still has messages awaiting dead-lettering
 	messages       msgstore.Queue

@@ -190,6 +190,9 @@ func (i *image) renumberTables(base, userBase uint64) {
 	for n := range i.workQueues.Paused {
 		i.workQueues.Paused[n] += base
 	}
+	for n := range i.v30.Uncounted {
+		i.v30.Uncounted[n].Queue += base
+	}
 	for n := range i.earlierTTLs {
 		i.earlierTTLs[n].Queue += base
 	}

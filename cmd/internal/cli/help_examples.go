@@ -53,8 +53,10 @@ warren consume events --offset first`,
 
 	"peek": `warren peek orders --header customer=7 --limit 5
 
-# The messages that the default exchange delays for the queue reminders.
+# The jobs of a queue that are not due yet.
 warren peek reminders --scheduled
+
+# The messages that the default exchange delays for the queue reminders.
 warren peek --delayed '' --key reminders`,
 
 	"get":     `warren get orders --requeue`,

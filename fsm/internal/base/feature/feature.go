@@ -169,7 +169,8 @@ const (
 	// CombinedPolicies is the level from which a policy that has only the keys of work queues is merged
 	// with a queue's ordinary policy.
 	CombinedPolicies = 28
-	// Guards is the level from which a pause or a hold keeps an auto-delete queue's messages, and a
-	// deletion or a purge can spare the messages that are newer than its preview.
+	// Guards is the level from which a pause or a hold keeps an auto-delete queue's messages, a
+	// deletion or a purge can spare the messages that are newer than its preview, and a full table of
+	// counts turns no requeue into a failure.
 	Guards = 28
 )
