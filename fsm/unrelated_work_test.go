@@ -112,7 +112,7 @@ func checkBackgroundIndexes(s *state) error {
 				return fmt.Errorf("queue %s is not listed as abandoned", q.name)
 			}
 		}
-		if at := q.messages.NextDue(); at != 0 {
+		if at := q.messages.NextDue(); at != 0 && !q.waitsForTarget() {
 			if delaying++; q.inDelayOrder == 0 || q.vhost.delayOrder.heads[q.inDelayOrder-1] != (delayHead{at, q}) {
 				return fmt.Errorf("delay queue %d is not listed as due at %d", q.number, at)
 			}
