@@ -190,7 +190,7 @@ func TestUpgradeUnderAnOldLeader(t *testing.T) {
 	u := startReleased(t)
 	leader := u.Leader()
 	followers := slices.DeleteFunc(u.running(), func(n *node) bool { return n == leader })
-	sessions := u.startMQTT(followers[0])
+	sessions, verifyJobs := u.startMQTT(followers[0]), u.startJobs()
 	u.restartFromSnapshot(followers[0], warren) // the snapshot comes from the released binary
 	u.restart(followers[1], warren)
 	sessions.resumeOn(followers[1])
@@ -202,12 +202,13 @@ func TestUpgradeUnderAnOldLeader(t *testing.T) {
 	sessions.verifyOn(leader)
 	u.expectAMQPToSurviveATransfer()
 	u.growBacklogAndCrash()
+	verifyJobs()
 	u.verify()
 }
 
 func TestUpgradeUnderANewLeader(t *testing.T) {
 	u := startReleased(t)
-	sessions := u.startMQTT(u.nodes[0])
+	sessions, verifyJobs := u.startMQTT(u.nodes[0]), u.startJobs()
 	u.restart(u.nodes[0], warren)
 	u.electUpgraded()
 	u.restart(u.nodes[1], warren)
@@ -219,6 +220,7 @@ func TestUpgradeUnderANewLeader(t *testing.T) {
 	sessions.verifyOn(u.nodes[2])
 	u.expectAMQPToSurviveATransfer()
 	u.growBacklogAndCrash()
+	verifyJobs()
 	u.verify()
 }
 
