@@ -30,6 +30,11 @@
 // Two work queues have fair keys, and one of them has every limit on deliveries and is paused. Their
 // workers check the limits and the turns against the deliveries that they could acknowledge.
 //
+// Two planners schedule jobs with deliver-at-header for a plain, a limited, a grouped and a fair
+// queue. They also replace, cancel and retry jobs, pause the queues, change their policies, and
+// delete their exchanges and bindings. Each copy that was not removed must arrive once, and none
+// early.
+//
 // Every eighth seed of TestSeeds and TestFailovers adds the clients of package mqttcheck, whose closes
 // are judged in the same way. With -mqtt, every seed does.
 package simulation

@@ -16,13 +16,14 @@ const (
 	maxReminderDelay = 2 * time.Second
 )
 
-// fate is what must become of a version.
+// fate is what must become of a version, or of a job's copy.
 type fate string
 
 const (
 	mustArrive fate = "the last version"
 	replaced   fate = "replaced"
 	cancelled  fate = "cancelled"
+	refused    fate = "refused"
 	undecided  fate = "replaced after it may have been due"
 )
 
@@ -50,7 +51,7 @@ func (w *Workload) reschedule(name string, r *rand.Rand) {
 		}
 		defer a.conn.Close(w.waiting)
 		s := rescheduler{w, a, map[string]*version{}, map[string]*version{}}
-		if !s.awaitLevel() {
+		if !w.awaitLevel(a, fsm.LevelWorkQueues) {
 			return
 		}
 		if err := s.run(); err != nil && w.waiting.Err() == nil {
@@ -59,10 +60,10 @@ func (w *Workload) reschedule(name string, r *rand.Rand) {
 	})
 }
 
-// awaitLevel reports whether the cluster has reached the level of the headers during the publishing phase.
-func (s *rescheduler) awaitLevel() bool {
-	for ; s.producing.Err() == nil; pause(s.producing, time.Second) {
-		if status, err := s.agent.conn.ClusterStatus(s.producing); err == nil && status.FeatureLevel >= fsm.LevelWorkQueues {
+// awaitLevel reports whether the cluster has reached a feature level during the publishing phase.
+func (w *Workload) awaitLevel(a *agent, level uint16) bool {
+	for ; w.producing.Err() == nil; pause(w.producing, time.Second) {
+		if status, err := a.conn.ClusterStatus(w.producing); err == nil && status.FeatureLevel >= level {
 			return true
 		}
 	}

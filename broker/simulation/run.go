@@ -35,6 +35,7 @@ type Report struct {
 	amqp      amqpReport
 	mqtt      mqttReport
 	native    nativecheck.Result
+	planned   plannedReport
 	traced    int   // the clients' events that a test has compared with traces
 	annotated int64 // the last round of annotations that is known to be committed
 }
@@ -105,6 +106,8 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		w.runWorkQueues("w1", next())
 		n.clients = append(n.clients, "d1")
 		w.reschedule("d1", rand.New(rand.NewPCG(seed, 5)))
+		n.clients = append(n.clients, planners...)
+		w.planJobs(rand.New(rand.NewPCG(seed, 9)))
 	}
 	if duration > 0 {
 		if !c.nativeOnly {
@@ -173,6 +176,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	w.consumers.Wait()
 	<-ended
 	c.Wait()
+	r.planned = w.planned.plannedReport
 	if n.amqp != nil {
 		r.amqp = n.amqp.judge(amqpResult)
 		r.mqtt = mqttReport{mqttResult.Counts, n.amqp.judge(amqpcheck.Result{Connections: mqttResult.Connections}).Survived}

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -240,37 +241,48 @@ func (q *workQueue) checkTurns(added int) {
 	}
 }
 
+// pauser pauses and resumes queues through the management API.
+type pauser struct{ web *http.Client }
+
+func (w *Workload) newPauser(name string) pauser {
+	attachment := w.cluster.Net.Attach(name)
+	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return attachment.Dial(ctx, address) }
+	return pauser{&http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}}
+}
+
+// put sends one request to a node. unknown says that it may still take effect.
+func (p pauser) put(ctx context.Context, node, vhost, queue string, paused bool) (done, unknown bool) {
+	action := map[bool]string{true: "pause", false: "resume"}[paused]
+	request, _ := http.NewRequestWithContext(ctx, http.MethodPut,
+		"http://guest:guest@"+node+":15672/api/queues/"+url.PathEscape(vhost)+"/"+queue+"/"+action, nil)
+	response, err := p.web.Do(request)
+	if err != nil {
+		return false, true
+	}
+	_ = response.Body.Close()
+	return response.StatusCode == http.StatusNoContent, response.StatusCode >= 500
+}
+
 // pauseRepeatedly pauses the queue now and then. Only the deliveries that were unacknowledged then
 // may still arrive. A request without an answer may take effect at any time, so it ends the checks,
 // and the queue is resumed until the run ends.
 func (q *workQueue) pauseRepeatedly(name string, r *rand.Rand) {
-	attachment := q.cluster.Net.Attach(name)
-	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return attachment.Dial(ctx, address) }
-	web := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
+	pauser := q.newPauser(name)
 	uncertain := false // a resume may take effect late
-	put := func(action string) bool {
-		node := q.cluster.Names()[r.IntN(Nodes)]
-		request, _ := http.NewRequestWithContext(q.consuming, http.MethodPut,
-			"http://guest:guest@"+node+":15672/api/queues/%2F/"+q.name+"/"+action, nil)
-		response, err := web.Do(request)
-		if err == nil {
-			_ = response.Body.Close()
-		}
-		if err != nil || response.StatusCode >= 500 {
-			uncertain = uncertain || action == "resume"
-			return false
-		}
-		return response.StatusCode == http.StatusNoContent
+	put := func(paused bool) bool {
+		done, unknown := pauser.put(q.consuming, q.cluster.Names()[r.IntN(Nodes)], "/", q.name, paused)
+		uncertain = uncertain || unknown && !paused
+		return done
 	}
 	q.consumers.Go(func() {
 		for q.consuming.Err() == nil {
 			pause(q.producing, time.Duration(r.IntN(6000))*time.Millisecond)
-			if q.producing.Err() == nil && put("pause") && !uncertain {
+			if q.producing.Err() == nil && put(true) && !uncertain {
 				began := time.Now()
 				pause(q.producing, 800*time.Millisecond)
 				q.checkPaused(began)
 			}
-			for !put("resume") && q.producing.Err() == nil {
+			for !put(false) && q.producing.Err() == nil {
 				pause(q.producing, poll)
 			}
 			pause(q.consuming, time.Second)

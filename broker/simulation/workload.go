@@ -28,6 +28,7 @@ type Workload struct {
 
 	publishers sync.WaitGroup
 	consumers  sync.WaitGroup
+	planned    plannedCounts
 }
 
 // agent is one simulated client's connection. It records when each server was dialled, so that
