@@ -29,13 +29,13 @@ type checker struct {
 	history  *history.History
 	timeline *Timeline
 	result   Result
-	counted  map[*loss]int // deliveries that were repeated on account of each loss
+	counted  map[*loss][]*receipt // deliveries that were repeated on account of each loss
 }
 
 func check(l *ledger, h *history.History, t *Timeline) Result {
 	t.Troubles = slices.Concat(t.Troubles, l.freezes)
 	c := &checker{l, h, t, Result{Published: len(l.published), Delivered: len(l.receipts), Losses: map[Cause]int{}},
-		map[*loss]int{}}
+		map[*loss][]*receipt{}}
 	for _, s := range l.sessions {
 		if c.checkLosses(s); s.subscribes() {
 			c.checkSequence(s)
@@ -145,14 +145,28 @@ func (c *checker) wasLost(r *receipt) bool {
 		}
 		return slices.ContainsFunc(r.session.outagesDuring(r.received, end), c.excused)
 	}
+	return r.loss != nil || r.err != nil && c.assignLoss(r, map[*loss]bool{})
+}
+
+// assignLoss counts a delivery towards a Loss that has not been tried. A delivery can overlap two
+// outages, so it may have to move another one to a different Loss.
+func (c *checker) assignLoss(r *receipt, tried map[*loss]bool) bool {
 	for _, l := range r.session.losses {
-		if r.loss == nil && r.err != nil && l.outage != nil && l.outage.overlaps(r.received, r.settled) &&
-			c.counted[l] < l.Deliveries {
-			r.loss = l
-			c.counted[l]++
+		if tried[l] || l.outage == nil || !l.outage.overlaps(r.received, r.settled) {
+			continue
 		}
+		tried[l] = true
+		if len(c.counted[l]) < l.Deliveries {
+			c.counted[l] = append(c.counted[l], r)
+		} else if i := slices.IndexFunc(c.counted[l], func(other *receipt) bool { return c.assignLoss(other, tried) }); i >= 0 {
+			c.counted[l][i] = r
+		} else {
+			continue
+		}
+		r.loss = l
+		return true
 	}
-	return r.loss != nil
+	return false
 }
 
 // checkAttempt bounds Delivery.Attempt. Only the application's own requeue uses an attempt, or what
