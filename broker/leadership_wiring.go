@@ -104,7 +104,8 @@ func (b *Broker) newSweeper(l *leadership) *sweep.Sweeper {
 		Dispatcher: l.existingDispatcher,
 		Reserve:    l.uploads.ReserveStored,
 
-		Unrepairable: b.repairer.Unrepairable,
+		OpenDispatcher: l.dispatcher,
+		Unrepairable:   b.repairer.Unrepairable,
 	})
 }
 

@@ -2,6 +2,8 @@ package broker
 
 import (
 	"fmt"
+	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -15,11 +17,15 @@ import (
 // withJobs is withWorkQueue at the highest feature level.
 func withJobs(t *testing.T, arguments amqp091.Map, test func(t *testing.T, q *workQueue)) {
 	withWorkQueue(t, Config{}, arguments, func(q *workQueue) {
-		for level := uint16(fsm.LevelWorkQueues); level < fsm.MaxFeatureLevel(); level++ {
-			q.apply(fsm.RaiseFeatureLevel{Level: level + 1})
-		}
+		q.raiseLevel()
 		test(q.t.(*testing.T), q)
 	})
+}
+
+func (q *workQueue) raiseLevel() {
+	for level := uint16(fsm.LevelWorkQueues); level < fsm.MaxFeatureLevel(); level++ {
+		q.apply(fsm.RaiseFeatureLevel{Level: level + 1})
+	}
 }
 
 // sendJobs publishes n messages of the group g whose header eta is some time ahead.
@@ -56,9 +62,7 @@ var readingModes = map[string]struct{ arguments, policy amqp091.Map }{
 
 func (q *workQueue) scheduleByEta(others amqp091.Map) {
 	policy := amqp091.Map{"deliver-at-header": "eta"}
-	for key, value := range others {
-		policy[key] = value
-	}
+	maps.Copy(policy, others)
 	q.setPolicy(policy)
 }
 
@@ -117,6 +121,55 @@ func TestRequeuedJobsAreScheduledAndUseNoFurtherAttempt(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// The TTL of a job starts when it is due, also if it was queued before the policy.
+func TestEarlyJobsAreScheduledInsteadOfExpired(t *testing.T) {
+	for name, kind := range readingModes {
+		for _, held := range []int{0, 2} {
+			t.Run(fmt.Sprint(name, " ", held, " held"), func(t *testing.T) {
+				arguments := amqp091.Map{"x-message-ttl": 5000}
+				maps.Copy(arguments, kind.arguments)
+				withJobs(t, arguments, func(t *testing.T, q *workQueue) {
+					const jobs = 6000 // more than one step of expiry
+					q.sendJobs(jobs, "early", time.Minute)
+					q.sendJobs(3, "due", -time.Second)
+					stop := func() {}
+					if held > 0 {
+						stop = q.worker(uint32(held)).Close
+						q.want("early, early")
+					}
+					q.scheduleByEta(kind.policy)
+					q.advance(10 * time.Second)
+					stop()
+					q.advance(time.Second)
+					q.wantCounts(0, jobs)
+					q.advance(50 * time.Second)
+					q.wantCounts(jobs, 0)
+					q.worker(1)
+					q.want("early")
+				})
+			})
+		}
+	}
+}
+
+func TestAutoDeleteLogsTheScheduledJobsThatItRemoves(t *testing.T) {
+	var log strings.Builder
+	withWorkQueue(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, nil, func(q *workQueue) {
+		q.raiseLevel()
+		_, err := q.session.DeleteQueue(testContext(q.t), "q", false, false)
+		check(q.t, err)
+		q.declare(Queue{Name: "q", Durable: true, AutoDelete: true})
+		q.scheduleByEta(nil)
+		worker := q.worker(1)
+		q.sendJobs(3, "job", time.Minute)
+		worker.Close()
+		q.advance(time.Second)
+	})
+	if want := `scheduled messages" vhost=/ queue=q messages=3`; !strings.Contains(log.String(), want) {
+		t.Errorf("the log lacks %q:\n%s", want, &log)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/deliverat"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
@@ -105,6 +106,35 @@ func (m *Machine) IsEarly(queue uint64, msg *Message, now int64) bool {
 	defer m.mu.RUnlock()
 	q := stateOf(m).queues[queue]
 	return q != nil && msg.Deaths == 0 && stateOf(m).earlyBy(q, msg.Properties, now) > 0
+}
+
+// AreEarly applies IsEarly to some of the given messages of a queue, at least to the first. It reads
+// about that many bytes, and no large body. A corrupt message is not early.
+func (m *Machine) AreEarly(number uint64, runs []Run, bytes int, now int64) (early map[uint64]bool, err error) {
+	early = map[uint64]bool{}
+	for _, run := range runs {
+		var messages []Message
+		next := run.From
+		err = listAndLoad(m, number, &messages, func(q *queue) (loads []msgstore.PendingRead) {
+			messages, next, loads = q.messages.ListHeads(run.From, int(run.To-run.From+1), bytes, func(uint8, int) {})
+			return loads
+		})
+		if err != nil && !isPartial(err) {
+			return nil, err
+		}
+		for sequence := run.From; sequence < next && sequence <= run.To; sequence++ {
+			early[sequence] = false
+		}
+		for i := range messages {
+			if msg := &messages[i]; msg.Sequence <= run.To {
+				early[msg.Sequence], bytes = m.IsEarly(number, msg, now), bytes-len(msg.Properties)-len(msg.Body)
+			}
+		}
+		if bytes <= 0 {
+			break
+		}
+	}
+	return early, nil
 }
 
 func (s *state) applySchedule(c *Schedule) Result {

@@ -13,7 +13,7 @@ import (
 type earlyMessages struct {
 	possible bool // the queue has deliver-at-header
 	// passed has the messages whose fsm.Schedule is not applied yet, which must not be delivered. The
-	// value is false if reading has restarted, and will meet the message again.
+	// value is false if the readers may still meet the message.
 	passed     map[uint64]bool
 	scheduling bool // a goroutine is in Env.Schedule, or about to be
 	full       bool // the last attempt to deliver stopped at maxEarly
@@ -31,18 +31,51 @@ func (d *Dispatcher) passIfEarly(m *fsm.Message) (early, wait bool) {
 		return false, false
 	}
 	e.full = len(e.passed) >= maxEarly
-	if e.full {
-		return true, true
+	if !e.full {
+		d.addEarly(m.Sequence, true)
 	}
+	return true, e.full
+}
+
+// addEarly has a message scheduled. read says that the readers have passed it. The caller holds mu.
+func (d *Dispatcher) addEarly(sequence uint64, read bool) {
+	e := &d.early
 	if e.passed == nil {
 		e.passed = map[uint64]bool{}
 	}
-	e.passed[m.Sequence] = true
+	e.passed[sequence] = read
 	if !e.scheduling {
 		e.scheduling = true
 		d.env.Go(d.scheduleEarly)
 	}
-	return true, false
+}
+
+// spareEarly has the messages scheduled whose TTL has ended although they are not due. It returns a
+// function that reports whether a message is known not to be early. The caller does not hold mu.
+func (d *Dispatcher) spareEarly(now int64) (mayExpire func(sequence uint64) bool) {
+	machine, number := d.env.Machine, d.queue.Number
+	if !machine.Schedules(number) {
+		return func(uint64) bool { return true }
+	}
+	isTaken := func(sequence uint64) bool {
+		_, passed := d.early.passed[sequence]
+		return passed || d.unacked.has(sequence)
+	}
+	d.mu.Lock()
+	expired := slices.DeleteFunc(machine.ExpiredIn(number, now, ExpireStep+d.unacked.n), isTaken)
+	d.mu.Unlock()
+	early, _ := machine.AreEarly(number, ToRuns(expired), ReadAheadBytes, now) // the next check reads again
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, sequence := range expired {
+		if early[sequence] && !isTaken(sequence) && len(d.early.passed) < maxEarly && !d.closed {
+			d.addEarly(sequence, false)
+		}
+	}
+	return func(sequence uint64) bool {
+		isEarly, known := early[sequence]
+		return known && !isEarly
+	}
 }
 
 // scheduleEarly has the early messages scheduled, one batch at a time, until there are none.

@@ -11,18 +11,19 @@ import (
 // selection is made now because it needs the dispatcher's lock, for which the proposer must not
 // wait.
 //
-// The selected messages are never delivered (rule 3), unless a policy extends their TTL first, in
-// which case the command is empty. now is the time on the log's clock. thaws is the value that
-// Thaws returned before the caller called Flush.
+// Messages that are not due yet are scheduled instead. The selected messages are never delivered
+// (rule 3), unless a policy extends their TTL first, in which case the command is empty. now is the
+// time on the log's clock. thaws is the value that Thaws returned before the caller called Flush.
 func (d *Dispatcher) PrepareExpiry(now int64, last uint64, thaws int) func() fsm.Command {
 	machine, number := d.env.Machine, d.queue.Number
+	mayExpire := d.spareEarly(now)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	lifetimes := machine.LifetimesVersion()
 	var due []uint64
 	if d.frozen == 0 && d.thaws == thaws { // if deliveries were suspended, consumers may still take the messages
 		for _, sequence := range machine.ExpiredIn(number, now, ExpireStep+d.unacked.n) {
-			if sequence <= last && !d.unacked.has(sequence) {
+			if sequence <= last && !d.unacked.has(sequence) && mayExpire(sequence) {
 				due = append(due, sequence)
 				d.zeroTTLMark = max(d.zeroTTLMark, sequence)
 			}

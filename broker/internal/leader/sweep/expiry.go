@@ -65,6 +65,9 @@ func (s *Sweeper) beginExpiry(ctx context.Context, now int64, c *expiryCheck) er
 	if at := s.env.Machine.Deadlines(c.queue).Expiry; at == 0 || at > now {
 		return nil
 	}
+	if s.env.Machine.Schedules(c.queue) { // only a dispatcher spares early messages
+		s.env.OpenDispatcher(c.queue)
+	}
 	last, thaws := s.env.Machine.LastSequence(c.queue), 0
 	if d := s.env.Dispatcher(c.queue); d != nil { // waiting consumers are served first
 		thaws = d.Thaws()

@@ -54,6 +54,8 @@ type Env struct {
 	Ended   <-chan struct{} // closed when the leadership ends
 	// Dispatcher returns a queue's dispatcher, or nil if the queue has none yet.
 	Dispatcher func(queue uint64) *dispatch.Dispatcher
+	// OpenDispatcher is like Dispatcher, but creates one if necessary.
+	OpenDispatcher func(queue uint64) *dispatch.Dispatcher
 	// Reserve reserves the memory to read a large message and submit it, without waiting. waiter
 	// keeps the caller's place in line. A nil function means no limit.
 	Reserve func(waiter uint64, bytes int) (release func(), ok bool)
