@@ -10,6 +10,7 @@ type delayGrowth struct {
 	ids     int
 	queues  map[targetedKey]bool
 	inVhost map[*vhost]uint64 // bytes
+	several bool              // an earlier publish may have cancelled the holder of an ID
 }
 
 type scopedID struct {
@@ -56,6 +57,9 @@ func (s *state) checkDelayLimits(g *delayGrowth, e *exchange) Result {
 // only those that exceed the replaced ones.
 func (s *state) checkDelayID(g *delayGrowth, e *exchange, copies int) Result {
 	key := scopedID{e.delayScope(), s.router.id}
+	if _, identified := s.claimDelayID(key.scope); !identified && !g.several {
+		return Result{}
+	}
 	existing, _ := s.delayIDs.Find(key.scope, key.id)
 	more := copies - max(len(existing), g.copies[key])
 	if more <= 0 {
@@ -81,7 +85,7 @@ func (s *state) checkDelayID(g *delayGrowth, e *exchange, copies int) Result {
 // checkDelayLimitsForTx is checkDelayLimits for all publishes of a transaction. Its cancellations free no
 // capacity.
 func (s *state) checkDelayLimitsForTx(c *Transaction) Result {
-	var g delayGrowth
+	g := delayGrowth{several: true}
 	for i, o := range c.Operations {
 		s.entry.part = i
 		p, ok := o.(*Publish)

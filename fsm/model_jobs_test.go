@@ -196,11 +196,11 @@ func (m *jobModel) publish(j *modelJob, checked bool) (code Code, routed int) {
 	if j.id != "" && len(waiting) > 0 {
 		holders := m.find(holdsID(j))
 		more := len(waiting) - len(holders)
-		if !checked && m.maxIDs > 0 && more > 0 && m.countIDs()+more > m.maxIDs {
+		yields := len(holders) > 0 && j.origin != "" && j.origin != holders[0].origin
+		if !checked && !yields && m.maxIDs > 0 && more > 0 && m.countIDs()+more > m.maxIDs {
 			m.note("the limit refuses an ID", true)
 			return QueueFull, 0
 		}
-		yields := len(holders) > 0 && j.origin != "" && j.origin != holders[0].origin
 		m.note("a copied ID yields", yields)
 		if !yields {
 			m.note("several copies are replaced", m.remove(holdsID(j)) > 1)
