@@ -184,6 +184,7 @@ func (d delayedMessages) move(ctx context.Context, std Streams, flags *moveFlags
 	default:
 		step.Target, step.To, verb, route = "queue", to, "move", route+" to queue "+to
 	}
+	d.api = d.api.WithWarnings(func(text string) { warn(std.Err, text) })
 	sum, err := d.repeat(ctx, path, step)
 	if adminapi.Status(err) == http.StatusNotFound {
 		err = fmt.Errorf("no queue %s in virtual host %s", to, d.vhost)
