@@ -60,7 +60,7 @@ func (c *olderNode) Read(b []byte) (int, error) {
 			return 0, err
 		}
 		if native.Type(binary.BigEndian.Uint32(frame)) == native.TypeMove.Response() {
-			frame[len(frame)-1] = 0xc0 // nil
+			frame[len(frame)-2] = 0xc0 // nil; only a count of 0 follows
 		}
 		c.unread = frame
 	}

@@ -112,7 +112,7 @@ var golden = []struct {
 		Exchange: "x", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b"), BodyBytes: 10, Cut: true,
 		AMQP10Properties: []byte("{}")})}},
 		"97 07 01 00 a0 02 09 91 dc0017 01 02 03 01 a172 a163 a16e a170 04 a174 05 06 c3 07 08 09 a178 a16b c4020000 c40162 0a c3 c4027b7d"},
-	{&MoveOK{Reply{Head: head}, 5, 4, 1, 2, "r", 8, 9, true}, "9c 07 01 00 a0 05 04 01 02 a172 08 09 c3"},
+	{&MoveOK{Reply{Head: head}, 5, 4, 1, 2, "r", 8, 9, true, 3}, "9d 07 01 00 a0 05 04 01 02 a172 08 09 c3 03"},
 	{&ClusterStatusOK{Reply{Head: head}, ClusterStatus{"c", "n", "l", 2, []MemberStatus{{ID: "n", State: "leader",
 		Native: "a", AMQP: "b", HTTP: "h", Raft: "r", Gossip: "g", AppliedIndex: 3, CommitIndex: 4, StateHash: "ff",
 		StateHashIndex: 3, Version: "v", Alarm: "x", Short: "y", DiskFree: 5, MinDiskFree: 6,

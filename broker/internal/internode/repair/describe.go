@@ -28,7 +28,7 @@ func Describe(m *fsm.Machine) string {
 		if c.Queue.Delayed {
 			format = "delayed message %d of exchange %q in vhost %q"
 		} else if c.Queue.Deferred {
-			format = "deferred or scheduled message %d of queue %q in vhost %q"
+			format = "scheduled or deferred message %d of queue %q in vhost %q"
 		}
 		names = append(names, fmt.Sprintf(format, c.Sequence, c.Queue.Name, c.Queue.Vhost))
 	}
