@@ -39,8 +39,8 @@ func (u *queueUpdates) now(number uint64, f func(*Queue)) { u.add(number, chunkS
 // contents of messages near the head of the queue and evicts the others from memory. Either way,
 // the log entries that published the messages can then be garbage collected.
 func (j *writeJob) install(keep bool, copied contentCopies, updates *queueUpdates) {
-	keep = keep && !j.view.stream
-	var ahead uint64 // bytes of messages ahead of the next one, estimated for those written earlier
+	keep = keep && !j.view.stream && !j.view.byDueTime // their heads are not read next
+	var ahead uint64                                   // bytes of messages ahead of the next one, estimated for those written earlier
 	rest := j.locations
 	for _, c := range j.view.chunks {
 		ahead += uint64(c.count-c.unwritten) * (contentBytes + j.view.bytes/max(j.view.count, 1))

@@ -9,6 +9,7 @@ type messagesView struct {
 	stored                           uint64 // see Queue.StoredBytes
 	chunks                           []*chunk
 	stream                           bool
+	byDueTime                        bool // see EnableSchedule
 }
 
 // view returns a point-in-time view of the queue. It copies one pointer per chunk, or nothing if
@@ -23,7 +24,7 @@ func (q *Queue) view() *messagesView {
 	}
 	q.viewed = &messagesView{last: q.last, version: q.version, count: q.count + q.dying.count,
 		bytes: q.bytes + q.dying.bytes, sum: q.sum, stream: q.stream, stored: q.stored,
-		chunks: slices.Clone(q.chunks)}
+		chunks: slices.Clone(q.chunks), byDueTime: q.schedule != nil}
 	return q.viewed
 }
 
