@@ -31,6 +31,7 @@ func TestFederationCommands(t *testing.T) {
 	expectOutput(t, "federation sets list", 0, `[{"upstream":"1"}]`)
 	expectOutput(t, "set policy p ^amq.fanout$ federation-upstream-pattern=(", 0, "warning: federation-upstream-pattern has no effect")
 	expectOutput(t, "federation sets set empty typo", 0, "")
+	expectOutput(t, "delete policy p", 0, `no longer gives federation-upstream-pattern=( to exchange "amq.fanout"`)
 	for selector, selects := range map[string]bool{"=1": true, "=2": false, "-set=all": true, "-set=2": true,
 		"-set=1": false, "-set=empty": false, "-pattern=^un": true, "-pattern=^x": false} {
 		out := expectOutput(t, "set policy p ^none$ federation-upstream"+selector, 0, "set policy")
