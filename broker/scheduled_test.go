@@ -2,7 +2,6 @@ package broker
 
 import (
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -17,15 +16,11 @@ import (
 // withJobs is withWorkQueue at the highest feature level.
 func withJobs(t *testing.T, arguments amqp091.Map, test func(t *testing.T, q *workQueue)) {
 	withWorkQueue(t, Config{}, arguments, func(q *workQueue) {
-		q.raiseLevel()
+		for level := uint16(fsm.LevelWorkQueues); level < fsm.MaxFeatureLevel(); level++ {
+			q.apply(fsm.RaiseFeatureLevel{Level: level + 1})
+		}
 		test(q.t.(*testing.T), q)
 	})
-}
-
-func (q *workQueue) raiseLevel() {
-	for level := uint16(fsm.LevelWorkQueues); level < fsm.MaxFeatureLevel(); level++ {
-		q.apply(fsm.RaiseFeatureLevel{Level: level + 1})
-	}
 }
 
 // sendJobs publishes n messages of the group g whose header eta is some time ahead.
@@ -152,24 +147,6 @@ func TestEarlyJobsAreScheduledInsteadOfExpired(t *testing.T) {
 				})
 			})
 		}
-	}
-}
-
-func TestAutoDeleteLogsTheScheduledJobsThatItRemoves(t *testing.T) {
-	var log strings.Builder
-	withWorkQueue(t, Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, nil, func(q *workQueue) {
-		q.raiseLevel()
-		_, err := q.session.DeleteQueue(testContext(q.t), "q", false, false)
-		check(q.t, err)
-		q.declare(Queue{Name: "q", Durable: true, AutoDelete: true})
-		q.scheduleByEta(nil)
-		worker := q.worker(1)
-		q.sendJobs(3, "job", time.Minute)
-		worker.Close()
-		q.advance(time.Second)
-	})
-	if want := `scheduled messages" vhost=/ queue=q messages=3`; !strings.Contains(log.String(), want) {
-		t.Errorf("the log lacks %q:\n%s", want, &log)
 	}
 }
 

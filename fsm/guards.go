@@ -100,7 +100,7 @@ func (s *state) purgePreviewed(c *Purge, p Preview) Result {
 
 // suspendsAutoDelete reports whether q survives the departure of its last consumer.
 func (s *state) suspendsAutoDelete(q *queue) bool {
-	return s.featureLevel >= feature.Guards && q.paused || s.isHeld(q)
+	return s.featureLevel >= feature.Guards && q.paused || q.scheduled != nil || s.isHeld(q)
 }
 
 // awaitNextConsumer makes an auto-delete queue without consumers stay, as a new one does, until a

@@ -112,9 +112,7 @@ func (s *state) applyConsumerPresence(c *ConsumerPresence) Result {
 	if s.suspendsAutoDelete(q) {
 		s.awaitNextConsumer(q)
 	} else if q.autoDelete && q.hadConsumer {
-		scheduled := q.countScheduledNow()
 		s.deleteQueue(q)
-		return Result{Messages: scheduled}
 	}
 	return Result{}
 }

@@ -263,7 +263,7 @@ func (h *jobHistory) drawPause() {
 		}
 		if q.paused && h.level >= feature.Guards {
 			h.note("a pause keeps an auto-delete queue's jobs", len(h.find(located(name, jobScheduled))) > 0)
-		} else {
+		} else if len(h.find(located(name, jobScheduled))) == 0 {
 			h.deleteQueue(name)
 		}
 	})

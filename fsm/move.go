@@ -36,7 +36,7 @@ func (s *state) applyMove(c *Move) Result {
 // move moves one message out of q and returns its entry for Result.Parts.
 func (s *state) move(q *queue, m *Moved, limits *moveLimits) Result {
 	if q.scheduleKey != nil {
-		return s.moveScheduled(q, m)
+		return s.moveScheduled(q, m, limits)
 	}
 	p := &m.Message
 	if expired, live := q.messages.IsExpired(m.Sequence, s.clock); !live || expired || q.messages.IsClaimed(m.Sequence) {

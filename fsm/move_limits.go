@@ -35,6 +35,21 @@ func (l *moveLimits) check(queues []*queue, size msgstore.Sizes) Result {
 	return refuse(QueueFull, "queue '%s' in vhost '%s' is full, and would drop messages", full.name, full.vhost.name)
 }
 
+// checkScheduled is check for a scheduled message. It assumes that the destination's ready and scheduled
+// messages are all still there when the last one is due.
+func (l *moveLimits) checkScheduled(to *queue, body uint64) Result {
+	count, bytes := to.ready()
+	for _, part := range to.scheduled.all() {
+		count, bytes = count+part.messages.Len(), bytes+part.messages.Bytes()
+	}
+	waits := to.rules.Refuses() && !to.deadLettersRefused()
+	if l.all && (to.discardsAtOnce() || !waits && to.rules.Exceeded(count+1, bytes+body)) {
+		return refuse(QueueFull, "when its scheduled messages are due, queue '%s' in vhost '%s' would drop messages",
+			to.name, to.vhost.name)
+	}
+	return Result{}
+}
+
 // keepsEverything reports whether q can take a message without dropping it or another one.
 func (q *queue) keepsEverything(size msgstore.Sizes) bool {
 	if limit, ok := q.storedLimit(); ok && q.messages.Len() > 0 && q.messages.StoredBytes()+size.Stored > limit {

@@ -192,13 +192,15 @@ func (s *state) releaseScheduled(q *queue, c *Release, body []byte) Result {
 		}
 	}
 	s.entry.capacityChecked = false
+	s.awaitNextConsumer(target)
+	s.touch(target)
 	s.counters.released++
 	s.removeDelayed(q, c.Sequence)
 	return Result{Messages: 1, Routed: 1}
 }
 
 // moveScheduled is move for a message of the schedule queue q.
-func (s *state) moveScheduled(q *queue, m *Moved) Result {
+func (s *state) moveScheduled(q *queue, m *Moved, limits *moveLimits) Result {
 	p, to := &m.Message, s.queues[m.To]
 	due, live := q.messages.ExpiryOf(m.Sequence)
 	switch {
@@ -212,6 +214,9 @@ func (s *state) moveScheduled(q *queue, m *Moved) Result {
 		return alreadyInQueue(to)
 	case !to.canSchedule():
 		return refuseScheduled(to)
+	}
+	if r := limits.checkScheduled(to, s.sizeOf(p, 1).Bodies); r.Code != OK {
+		return r
 	}
 	s.steps.beginFrom(MessageMoved, "", q, m.Sequence, p, s.uploads.Body(p))
 	defer s.steps.end(Result{})

@@ -121,6 +121,50 @@ func TestExpiresStartsAfterTheLastScheduledJob(t *testing.T) {
 	w.is("deadline afterwards", w.Deadlines(q).Unused, w.now+50)
 }
 
+func TestAutoDeleteQueueWithScheduledJobsWaitsForItsNextConsumer(t *testing.T) {
+	for name, leave := range map[string]func(q uint64) Command{
+		"the worker stops":              func(q uint64) Command { return ConsumerPresence{Queue: q} },
+		"it is gone after a new leader": func(uint64) Command { return LeaderStarted{Leader: "n2"} },
+	} {
+		w := newTarget(t)
+		w.do(deliverAtPolicy("^q$", "eta"), PutQueue{Vhost: 1, Name: "q", Durable: true, AutoDelete: true})
+		q := w.queueNumber("q")
+		w.do(ConsumerPresence{Queue: q, Present: true}, w.job("", "q", "job"), leave(q))
+		w.releaseDue(101)
+		w.is(name+": queued", w.bodies(q), "job")
+		w.is(name+": abandoned", len(w.AbandonedQueues(w.now+1e6, 10)), 0)
+		w.do(ConsumerPresence{Queue: q, Present: true}, ConsumerPresence{Queue: q})
+		_, exists := w.QueueByNumber(q)
+		w.is(name+": exists after its next consumer", exists, false)
+	}
+}
+
+func TestMoveOfScheduledJobsStopsBeforeTheDestinationWouldDrop(t *testing.T) {
+	for _, c := range []struct {
+		arguments []byte
+		evict     bool
+		want      string
+	}{
+		{encodeTable("x-max-length", int32(3)), false, "a b"},
+		{encodeTable("x-max-length-bytes", int32(2)), false, "a"},
+		{encodeTable("x-message-ttl", int32(0)), false, ""},
+		{encodeTable("x-max-length", int32(3)), true, "a b c"},
+		{encodeTable("x-max-length", int32(1), "x-overflow", "reject-publish"), false, "a b c"}, // they wait when due
+	} {
+		w := newTarget(t)
+		from, to := w.jobQueue("from", nil), w.jobQueue("to", c.arguments)
+		w.do(withHeaders("", "to", "r"), w.job("", "from", "a"), w.job("", "from", "b"), w.job("", "from", "c"))
+		move := &Move{Queue: w.ScheduleQueues(from)[0].Number, WithinLimits: !c.evict}
+		for sequence := uint64(1); sequence <= 3; sequence++ {
+			m, _, _ := w.Get(move.Queue, sequence)
+			move.Messages = append(move.Messages, Moved{Sequence: sequence, To: to, Message: carried(m)})
+		}
+		w.do(move)
+		w.is("moved", w.scheduledBodies(to), c.want)
+		w.is("left", w.scheduledBodies(from), strings.TrimSpace(strings.TrimPrefix("a b c", c.want)))
+	}
+}
+
 func TestQueueRulesApplyWhenAJobIsDue(t *testing.T) {
 	w := newTarget(t)
 	q := w.jobQueue("q", encodeTable("x-max-length", int32(2), "x-overflow", "reject-publish", "x-message-ttl", int32(50)))

@@ -329,11 +329,6 @@ func (c *call) moveFromQueue(m broker.Move) error {
 	if err := b.move(&m); err != nil {
 		return err
 	}
-	if m.Scheduled && m.From == 0 {
-		if to, found := c.inspection.Queue(v, m.To); found && len(to.Bounds()) > 0 {
-			c.warn("the destination's limits apply when the messages are due: " + strings.Join(to.Bounds(), ", and "))
-		}
-	}
 	return c.moveStep(v.Name, m)
 }
 

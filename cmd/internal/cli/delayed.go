@@ -164,14 +164,15 @@ type delayedStep struct {
 	Key     string   `json:"key,omitempty"`
 	Headers []string `json:"headers,omitempty"`
 	DryRun  bool     `json:"dry_run"`
+	Evict   bool     `json:"evict,omitempty"`
 	Limit   uint64   `json:"limit"`
 	Next    uint64   `json:"next"`
 	Upto    uint64   `json:"upto"`
 }
 
 // move moves the selected messages to a queue, or deletes them if to is "".
-func (d delayedMessages) move(ctx context.Context, std Streams, flags *moveFlags, f *filter, to string) error {
-	step, sample := delayedStep{Key: f.filter().Key, Headers: f.Header, DryRun: flags.DryRun}, uint64(sampleSize)
+func (d delayedMessages) move(ctx context.Context, std Streams, flags *moveFlags, f *filter, to string, evict bool) error {
+	step, sample := delayedStep{Key: f.filter().Key, Headers: f.Header, DryRun: flags.DryRun, Evict: evict}, uint64(sampleSize)
 	if flags.Limit != nil && *flags.Limit > 0 {
 		step.Limit, sample = *flags.Limit, min(sample, *flags.Limit)
 	}
@@ -184,7 +185,6 @@ func (d delayedMessages) move(ctx context.Context, std Streams, flags *moveFlags
 	default:
 		step.Target, step.To, verb, route = "queue", to, "move", route+" to queue "+to
 	}
-	d.api = d.api.WithWarnings(func(text string) { warn(std.Err, text) })
 	sum, err := d.repeat(ctx, path, step)
 	if adminapi.Status(err) == http.StatusNotFound {
 		err = fmt.Errorf("no queue %s in virtual host %s", to, d.vhost)
@@ -200,6 +200,9 @@ func (d delayedMessages) move(ctx context.Context, std Streams, flags *moveFlags
 		action = "would " + verb
 	}
 	if sum.Kept > 0 && !strings.HasPrefix(sum.Reason, "INTERNAL_ERROR") {
+		if strings.HasSuffix(sum.Reason, "would drop messages") {
+			sum.Reason += "; raise its limit, or add --evict"
+		}
 		return cmp.Or(printLine(std.Out, "%s %d messages %s", action, sum.Moved, route),
 			fmt.Errorf("skipped %d messages: %s", sum.Kept, sum.Reason))
 	}

@@ -135,7 +135,7 @@ func (m *move) Run(ctx context.Context, std Streams) error {
 		if err != nil {
 			return err
 		}
-		return d.move(ctx, std, &m.moveFlags, &m.filter, m.To)
+		return d.move(ctx, std, &m.moveFlags, &m.filter, m.To, m.Evict)
 	}
 	return m.run(ctx, std, &m.target, want, "move", fmt.Sprintf("from queue %s to %s", m.Queue, to))
 }
@@ -197,7 +197,7 @@ func (d *deleteMessages) Run(ctx context.Context, std Streams) error {
 		if err != nil {
 			return err
 		}
-		return waiting.move(ctx, std, &d.moveFlags, &d.filter, "")
+		return waiting.move(ctx, std, &d.moveFlags, &d.filter, "", false)
 	}
 	return d.run(ctx, std, &d.target, client.Move{Queue: d.Queue, Target: native.MoveToNowhere, Filter: d.filter.filter()},
 		"delete", "from queue "+d.Queue)

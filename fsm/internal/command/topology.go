@@ -105,8 +105,7 @@ func decodeDeleteQueue(d *Decoder) Command {
 }
 
 // ConsumerPresence records that a queue got its first consumer (Present) or lost its last one. An
-// auto-delete queue is deleted when it loses its last consumer. Result.Messages then counts the
-// scheduled messages that it took along.
+// auto-delete queue is deleted when it loses its last consumer.
 type ConsumerPresence struct {
 	Queue   uint64
 	Present bool

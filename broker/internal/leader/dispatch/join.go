@@ -200,11 +200,7 @@ func (d *Dispatcher) autoDelete(client *proposer.Queue) uint64 {
 	deleting := make(chan struct{})
 	d.deleting = deleting
 	c := fsm.ConsumerPresence{Queue: d.queue.Number}
-	done := proposer.CompleterFunc(func(r fsm.Result) {
-		if r.Messages > 0 {
-			d.env.Logger.Warn("an auto-delete queue was deleted with scheduled messages", "vhost", d.queue.Vhost,
-				"queue", d.queue.Name, "messages", r.Messages)
-		}
+	done := proposer.CompleterFunc(func(fsm.Result) {
 		d.mu.Do(func() {
 			d.deleting = nil
 			close(deleting)
