@@ -163,9 +163,13 @@ func (w *Workload) checkLimits(ctx context.Context, a *agent) {
 }
 
 // checkVhostLimit checks that every leader counts the run's exchange towards max-exchanges. It waits
-// for the two that the AMQP clients declare, but does not count on them: they are deleted at the end.
+// for those that the AMQP and native clients declare, but does not count on them: they are deleted at
+// the end.
 func (w *Workload) checkVhostLimit(ctx context.Context, a *agent) {
 	if declared, _ := a.conn.Exchanges(ctx, "ac-"); len(declared) < 2 {
+		return
+	}
+	if declared, _ := a.conn.Exchanges(ctx, "nc-"); len(declared) < 1 {
 		return
 	}
 	if a.conn.PutLimit(ctx, client.Limit{Name: "max-exchanges", Value: 1}) == nil &&
