@@ -31,6 +31,7 @@ func (n *Nemesis) skewClock(_ context.Context, i int) {
 	if n.rand.IntN(2) == 0 {
 		offset = -offset
 	}
+	n.cluster.clockWasWrong.Store(true)
 	machines[w.node].clock.Store(int64(offset))
 }
 

@@ -70,6 +70,8 @@ type Cluster struct {
 	corrupted bool        // Rot has been called
 	levelHeld atomic.Bool // a node has been started with a limit on the feature level
 
+	clockWasWrong atomic.Bool // a fault has offset a wall clock
+
 	machines [Nodes]*machine
 	gossip   *gossip
 	timeline *timeline

@@ -10,9 +10,13 @@ import (
 	"github.com/warrenmq/warren/client"
 )
 
-// dueTolerance is how far the leader's estimate of real time may be wrong. Its clock is only
-// corrected if it differs from the others by more than 100 ms.
-const dueTolerance = 100 * time.Millisecond
+// How far the leader's estimate of real time may be wrong. Its clock is only corrected if it differs
+// from the others by more than 100 ms. A leader whose clock is wrong must measure the others over the
+// network, which adds up to half of a round trip that may take 2 s.
+const (
+	dueTolerance     = 100 * time.Millisecond
+	measurementError = time.Second
+)
 
 // isAhead reports whether a time has certainly not come for the cluster, which knows the real time
 // only while a majority's wall clocks are right.
@@ -23,7 +27,11 @@ func (p *planner) isAhead(due time.Time) bool {
 			right++
 		}
 	}
-	return right > Nodes/2 && time.Until(due) > dueTolerance
+	tolerance := dueTolerance
+	if p.cluster.clockWasWrong.Load() {
+		tolerance += measurementError
+	}
+	return right > Nodes/2 && time.Until(due) > tolerance
 }
 
 // noteReady is called when the copy is in its queue. The caller holds the planner's mu.
