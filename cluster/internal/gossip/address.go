@@ -90,7 +90,7 @@ func checkPort(address string) error {
 }
 
 // resolveOwn returns the IP address to advertise. Of several, it prefers the one that is advertised
-// already, and then the listen address.
+// already, then the listen address, and then one that is not on loopback.
 func (g *Gossip) resolveOwn(ctx context.Context) (netip.Addr, error) {
 	ips, err := g.lookup(ctx, g.advertise.host, lookupWait)
 	if err != nil {
@@ -102,7 +102,8 @@ func (g *Gossip) resolveOwn(ctx context.Context) (netip.Addr, error) {
 			return preferred, nil
 		}
 	}
-	return ips[0].WithZone(""), nil
+	i := slices.IndexFunc(ips, func(ip netip.Addr) bool { return !ip.IsLoopback() })
+	return ips[max(i, 0)].WithZone(""), nil
 }
 
 // advertisedIP returns the zero value until the advertised name has resolved.
@@ -139,7 +140,7 @@ func (g *Gossip) startAt(ip netip.Addr) error {
 	if ip.IsValid() {
 		mc.AdvertiseAddr = ip.String()
 	}
-	list, err := create(&mc, g.admit)
+	list, err := g.create(&mc)
 	if err != nil {
 		return err
 	}

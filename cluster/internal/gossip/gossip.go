@@ -24,16 +24,18 @@ const gossipLabel = "warren" // memberlist rejects packets without this label, s
 // Gossip discovers peers with memberlist. A node's memberlist name is its server ID plus its boot
 // counter, so a node that restarts at another address never conflicts with its own old entry.
 type Gossip struct {
-	config    *memberlist.Config // copied for each memberlist instance
-	advertise endpoint           // its host is "" if the listen address is advertised
-	admit     func(from net.Addr) bool
-	names     *resolve.Cache
-	log       *slog.Logger
-	library   *libraryLog
-	changed   chan struct{}
-	stop      context.CancelFunc
-	done      sync.WaitGroup
-	cloneLog  ratelog.Limiter // warns about nodes that run on copies of one data directory
+	config     *memberlist.Config // copied for each memberlist instance
+	advertise  endpoint           // its host is "" if the listen address is advertised
+	server     string             // this node's server ID
+	sharesHost bool               // Raft and gossip are advertised at one host, as they then are on the other nodes
+	admit      func(from net.Addr) bool
+	names      *resolve.Cache
+	log        *slog.Logger
+	library    *libraryLog
+	changed    chan struct{}
+	stop       context.CancelFunc
+	done       sync.WaitGroup
+	cloneLog   ratelog.Limiter // warns about nodes that run on copies of one data directory
 
 	listMu sync.Mutex             // guards list and left; acquired before mu
 	list   *memberlist.Memberlist // nil while the node has no address to advertise, and after Close
@@ -47,7 +49,8 @@ type Gossip struct {
 	departures uint64 // counts the changes that removed members from alive
 	// alive holds the live members by memberlist name. It is a copy, because memberlist mutates the
 	// nodes it returns while callers read them.
-	alive map[string]peer.Member
+	alive  map[string]peer.Member
+	routes map[string]string // by namedAddress
 }
 
 // Options configures Start.
@@ -68,8 +71,11 @@ func Start(self peer.Member, opt Options) (*Gossip, error) {
 	if err != nil {
 		return nil, err
 	}
-	g := &Gossip{log: opt.Logger.With("from", "gossip"), names: opt.Names, meta: meta, address: opt.Advertise,
+	g := &Gossip{server: self.Server, log: opt.Logger.With("from", "gossip"), names: opt.Names, meta: meta, address: opt.Advertise,
 		admit: opt.Admit, changed: make(chan struct{}, 1), alive: map[string]peer.Member{}}
+	raftHost, _, _ := net.SplitHostPort(self.Raft)
+	host, _, _ := net.SplitHostPort(opt.Advertise)
+	g.sharesHost = host != "" && host == raftHost
 	mc := memberlist.DefaultLANConfig()
 	mc.Name = self.Server + "#" + strconv.FormatUint(self.Boots, 10)
 	mc.ProbeInterval, mc.ProbeTimeout, mc.SuspicionMult = 300*time.Millisecond, 150*time.Millisecond, 3
@@ -120,12 +126,12 @@ func (g *Gossip) current() *memberlist.Memberlist {
 	return g.list
 }
 
-func create(mc *memberlist.Config, admit func(net.Addr) bool) (*memberlist.Memberlist, error) {
-	l, err := listen(mc, admit)
+func (g *Gossip) create(mc *memberlist.Config) (*memberlist.Memberlist, error) {
+	l, err := listen(mc, g.admit)
 	if err != nil {
 		return nil, err
 	}
-	mc.Transport = l
+	l.route, mc.Transport = g.route, l
 	list, err := memberlist.Create(mc)
 	if err != nil {
 		_ = l.Shutdown()

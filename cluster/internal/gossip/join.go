@@ -27,7 +27,8 @@ const (
 
 // view is the set of live members at one moment.
 type view struct {
-	members    map[string]peer.Member // by gossip address
+	members    map[string]peer.Member // by the address at which they are reached, which replaces Gossip
+	names      []string               // the named addresses of the other members
 	departures uint64
 }
 
@@ -38,6 +39,10 @@ func (g *Gossip) view() view {
 	defer g.mu.Unlock()
 	v := view{members: map[string]peer.Member{}, departures: g.departures}
 	for _, m := range g.alive {
+		if name := g.namedAddress(m); name != "" && m.Server != g.server {
+			v.names = append(v.names, name)
+		}
+		m.Gossip = g.addressLocked(m)
 		v.members[m.Gossip] = m
 	}
 	return v
@@ -49,6 +54,10 @@ type joinEntry struct {
 	addresses []string // from the last lookup
 	err       error    // of the last lookup
 	resolved  time.Time
+	answered  string // the address that last answered, until it fails or the name leaves it
+	// expires is zero in the join list. Other entries name members, and outlast them briefly, because a
+	// member without a route seems to fail.
+	expires time.Time
 }
 
 // joiner contacts every missing node from the join list or seen earlier. memberlist forgets dead
@@ -104,12 +113,31 @@ func (j *joiner) round(ctx context.Context, list *memberlist.Memberlist) {
 				"1 error occurred: * "))
 		}
 	}
+	j.updateRoutes(addresses, errs)
 	// Do not warn in the first round, when the other nodes may still be starting.
 	if len(failed) > 0 && j.started && g.view().alone() && ctx.Err() == nil {
 		j.unreachableLog.Warn(g.log, "cannot reach any other node; check that the nodes are running and that --join is correct",
 			"tried", strings.Join(failed, "; "))
 	}
 	j.started = true
+}
+
+// updateRoutes records the results of contacting the addresses.
+func (j *joiner) updateRoutes(addresses []string, errs []error) {
+	answered := map[string]string{}
+	for _, e := range j.entries {
+		for i, a := range addresses {
+			if errs[i] == nil && slices.Contains(e.addresses, a) {
+				e.answered = a
+			} else if e.answered == a {
+				e.answered = ""
+			}
+		}
+		if slices.Contains(e.addresses, e.answered) {
+			answered[strings.ToLower(e.text)] = e.answered
+		}
+	}
+	j.gossip.setRoutes(answered)
 }
 
 // missing returns the addresses to contact, and the errors of the entries that do not resolve.
@@ -151,6 +179,15 @@ func (j *joiner) observe(v view) {
 		j.seen = append(slices.DeleteFunc(j.seen, func(s peer.Member) bool { return s.NodeID == m.NodeID || s.Gossip == m.Gossip }), m)
 	}
 	j.seen = j.seen[max(0, len(j.seen)-maxSeen):]
+	j.entries = slices.DeleteFunc(j.entries, func(e *joinEntry) bool { return !e.expires.IsZero() && time.Now().After(e.expires) })
+	for _, name := range v.names {
+		switch i := slices.IndexFunc(j.entries, func(e *joinEntry) bool { return strings.EqualFold(e.text, name) }); {
+		case i < 0 && len(j.entries) < maxSeen:
+			j.entries = append(j.entries, &joinEntry{text: name, expires: time.Now().Add(recheckInterval)})
+		case i >= 0 && !j.entries[i].expires.IsZero():
+			j.entries[i].expires = time.Now().Add(recheckInterval)
+		}
+	}
 	if v.alone() || v.departures != j.departures {
 		j.departures = v.departures
 		clear(j.joined)

@@ -27,7 +27,8 @@ const bindAttempts = 10
 // receives against encryption version 0.
 type listener struct {
 	*memberlist.NetTransport
-	admit   func(from net.Addr) bool // nil admits all
+	admit   func(from net.Addr) bool                    // nil admits all
+	route   func(memberlist.Address) memberlist.Address // set before memberlist uses the listener
 	open    *connlimit.Set
 	streams chan net.Conn
 	packets chan *memberlist.Packet
@@ -98,6 +99,11 @@ func (l *listener) forwardPackets() {
 // PacketCh returns the inbound packets.
 func (l *listener) PacketCh() <-chan *memberlist.Packet { return l.packets }
 
+// WriteToAddress sends a packet to another node.
+func (l *listener) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
+	return l.NetTransport.WriteToAddress(b, l.route(a))
+}
+
 // DialTimeout opens a stream to another node.
 func (l *listener) DialTimeout(address string, timeout time.Duration) (net.Conn, error) {
 	return l.DialAddressTimeout(memberlist.Address{Addr: address}, timeout)
@@ -105,7 +111,7 @@ func (l *listener) DialTimeout(address string, timeout time.Duration) (net.Conn,
 
 // DialAddressTimeout opens a stream to another node.
 func (l *listener) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	c, err := l.NetTransport.DialAddressTimeout(a, timeout)
+	c, err := l.NetTransport.DialAddressTimeout(l.route(a), timeout)
 	if err != nil {
 		return nil, err
 	}

@@ -322,5 +322,6 @@ func (s *Streams) RefusesConnections(ctx context.Context, server string) bool {
 			return false
 		}
 	}
-	return !acceptsAtGossipAddress(ctx, s.opt.Network, m)
+	// A member that advertises this node's own address cannot be reached there.
+	return m.Gossip == s.opt.Membership.Self().Gossip || !acceptsAtGossipAddress(ctx, s.opt.Network, m)
 }
