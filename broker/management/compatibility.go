@@ -16,18 +16,34 @@ import (
 // featureFlag is a feature flag of RabbitMQ compatibleVersion. All are permanently enabled.
 type featureFlag struct{ name, description string }
 
+const noEffect = "Listed for the scripts that enable it; it has no effect"
+
 var featureFlags = []featureFlag{
 	{"classic_mirrored_queue_version", "Queues accept a version, which has no effect"},
 	{"classic_queue_type_delivery_support", "All queue types deliver messages in the same way"},
+	{"delete_ra_cluster_mqtt_node", noEffect},
 	{"detailed_queues_endpoint", "GET /api/queues/detailed lists queues with all their fields"},
 	{"direct_exchange_routing_v2", "Direct exchanges route with an index"},
 	{"drop_unroutable_metric", "Statistics count unroutable messages that were dropped"},
 	{"empty_basic_get_metric", "Statistics count gets from an empty queue"},
 	{"feature_flags_v2", "All nodes agree on the enabled features"},
 	{"implicit_default_bindings", "Every queue is bound to the default exchange"},
+	{"khepri_db", "Definitions are replicated with Raft"},
+	{"listener_records_in_ets", noEffect},
+	{"maintenance_mode_status", "Nodes can be drained and revived"},
+	{"message_containers", noEffect},
+	{"message_containers_deaths_v2", noEffect},
+	{"mqtt_v5", "Clients can use MQTT 5"},
 	{"quorum_queue", "Queues of type quorum; every queue is replicated with Raft"},
+	{"quorum_queue_non_voters", "A new node votes once it has caught up"},
+	{"rabbit_mqtt_qos0_queue", noEffect},
+	{"restart_streams", noEffect},
 	{"stream_filtering", "Consumers of a stream can select messages with x-stream-filter"},
 	{"stream_queue", "Queues of type stream, from feature level 7; there is no binary stream protocol"},
+	{"stream_sac_coordinator_unblock_group", noEffect},
+	{"stream_single_active_consumer", noEffect},
+	{"stream_update_config_command", "A stream's retention can be changed by a policy"},
+	{"tracking_records_in_ets", noEffect},
 	{"user_limits", "Limits on the connections and channels of a user"},
 	{"virtual_host_metadata", "Descriptions, tags and default queue types of virtual hosts"},
 }

@@ -137,13 +137,13 @@ func TestProbesOfFrameworksSucceed(t *testing.T) {
 		type flag struct{ Name, State string }
 		c := w.relayed.As(webtest.Root)
 		flags := fetch[[]flag](w, c, "feature-flags")
-		for _, name := range []string{"stream_queue", "quorum_queue"} {
+		for _, name := range []string{"stream_queue", "quorum_queue", "maintenance_mode_status", "khepri_db", "mqtt_v5"} {
 			if !slices.Contains(flags, flag{name, "enabled"}) {
 				t.Errorf("%s is not enabled in %v", name, flags)
 			}
 			c.Expect("PUT", "/api/feature-flags/"+name+"/enable", "", 204, "")
 		}
-		c.Expect("PUT", "/api/feature-flags/khepri_db/enable", "", 400, "unsupported")
+		c.Expect("PUT", "/api/feature-flags/rabbitmq_4.0.0/enable", "", 400, "unsupported")
 		c.Must("PUT", "/api/queues/%2F/q", "")
 		c.Expect("GET", "/api/queues/detailed?columns=name", "", 200, `[{"name":"q"}]`)
 		c.Must("PUT", "/api/vhosts/detailed", "")
