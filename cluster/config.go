@@ -125,6 +125,7 @@ type Report struct {
 	Unfinished   uint64 // bytes of partly received messages, which every snapshot writes again
 	BurstBytes   uint64 // size of a burst of queued messages for which a snapshot may wait; may be 0
 	Warning      string // describes ports that are open to other hosts without a login; "" if none is
+	Stop         string // whether the node is about to be stopped; a short word that the cluster does not interpret
 	Resources
 }
 

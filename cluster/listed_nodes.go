@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/cluster/internal/peer"
 )
@@ -10,13 +11,14 @@ import (
 type nodeList struct {
 	nameOf func(Member) string
 	size   int
+	id     string // the same for the same list on one node
 }
 
 func (c *Config) nodeList() nodeList {
 	if c.ListedAs == nil {
 		return nodeList{}
 	}
-	return nodeList{c.ListedAs, c.BootstrapExpect}
+	return nodeList{c.ListedAs, c.BootstrapExpect, strings.ToLower(strings.Join(slices.Sorted(slices.Values(c.Join)), " "))}
 }
 
 // byName returns the listed members.
@@ -41,13 +43,34 @@ func (l nodeList) founders(present []peer.Member) (servers []string) {
 	return servers
 }
 
-// mayGrow reports whether a cluster with that many members may add more. One with at most half of the
-// listed nodes may be a stray volume that once ran alone. With empty nodes it would outvote the real
-// cluster, so it must first see that no listed node belongs to another.
-func (l nodeList) mayGrow(clusterID string, members int, present []peer.Member) bool {
-	if l.size == 0 || members > l.size/2 {
-		return true
+// IsMinorityOfList reports whether this node's cluster has at most half of the nodes of Config.ListedAs,
+// and never had more. It may then be a stray volume that once ran alone, while the other nodes serve a
+// cluster of their own.
+func (n *Node) IsMinorityOfList() bool {
+	l, members := n.config.nodeList(), len(n.raft.servers())
+	return members > 0 && members <= l.size/2 && n.identity.Get().MajorityOf != l.id
+}
+
+// recordMajorityOfList keeps peer.Record.MajorityOf current. Only the membership loop calls it.
+func (n *Node) recordMajorityOfList() {
+	l, recorded := n.config.nodeList(), n.identity.Get().MajorityOf
+	if recorded == l.id {
+		return
 	}
+	if len(n.Voters()) <= l.size/2 {
+		l.id = ""
+	}
+	if recorded == l.id {
+		return
+	}
+	if err := n.identity.Update(func(v *peer.Record) { v.MajorityOf = l.id }); err != nil {
+		n.log.Debug("failed to record that the cluster has most of the listed nodes", "error", err)
+	}
+}
+
+// mayGrow reports whether a minority of the list may add members. With empty nodes it would outvote the
+// real cluster, so it must first see that no listed node belongs to another.
+func (l nodeList) mayGrow(clusterID string, present []peer.Member) bool {
 	isForeign := func(m peer.Member) bool {
 		return m.ClusterID != "" && m.ClusterID != clusterID && !peer.Supersedes(clusterID, m.ClusterID)
 	}

@@ -58,6 +58,7 @@ func (n *Node) runMembership() {
 			}
 			n.bootstrap.logWaiting()
 		}
+		n.recordMajorityOfList()
 		n.probeSuccessors()
 		foreign, former = n.logForeignNodes(foreign), n.logFormerMembers(former)
 		n.committed.Store(committed) // store the previous pass's commit index, which a slow follower can reach
@@ -107,7 +108,7 @@ func (n *Node) addMembers() {
 	// Discard old probes, because the node may have changed since it answered.
 	maps.DeleteFunc(n.probes, func(_ string, probe *statusProbe) bool { return time.Since(probe.began) > 2*probeTimeout })
 	present := n.book.Alive()
-	mayGrow := n.config.nodeList().mayGrow(n.ClusterID(), len(n.raft.servers()), present)
+	mayGrow := !n.IsMinorityOfList() || n.config.nodeList().mayGrow(n.ClusterID(), present)
 	for _, m := range present {
 		if n.ctx.Err() != nil {
 			return
@@ -258,18 +259,27 @@ func (n *Node) Remove(ctx context.Context, nodeID string) error {
 			return fmt.Errorf("remove %s: the node is the leader; stop or restart it, then remove it once another node leads",
 				nodeID)
 		}
-		if s.Suffrage == raft.Voter && !n.hasQuorumWithout(ctx, s.ID) {
-			return fmt.Errorf("remove %s: too few of the remaining nodes are reachable to form a majority without "+
-				"it; restart the unreachable nodes or remove them first, and free space on full disks", nodeID)
+		if err := n.removeServer(ctx, s); err != nil {
+			return err
 		}
-		if err := n.callRaft(ctx, func() raft.Future { return n.raft.RemoveServer(s.ID, 0, configChangeTimeout) }); err != nil {
-			return fmt.Errorf("remove %s: %w", nodeID, err)
-		}
-		n.log.Warn("removed a node from the cluster on request", "node", nodeID, "server", s.ID)
 	}
 	if len(servers) == 0 {
 		return fmt.Errorf("remove %s: no such member", nodeID)
 	}
+	return nil
+}
+
+// removeServer returns once the removal of another server is committed.
+func (n *Node) removeServer(ctx context.Context, s raft.Server) error {
+	nodeID := peer.NodeID(string(s.ID))
+	if s.Suffrage == raft.Voter && !n.hasQuorumWithout(ctx, s.ID) {
+		return fmt.Errorf("remove %s: too few of the remaining nodes are reachable to form a majority without "+
+			"it; restart the unreachable nodes or remove them first, and free space on full disks", nodeID)
+	}
+	if err := n.callRaft(ctx, func() raft.Future { return n.raft.RemoveServer(s.ID, 0, configChangeTimeout) }); err != nil {
+		return fmt.Errorf("remove %s: %w", nodeID, err)
+	}
+	n.log.Warn("removed a node from the cluster on request", "node", nodeID, "server", s.ID)
 	return nil
 }
 

@@ -1,10 +1,14 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 const (
@@ -61,6 +65,64 @@ func (n *Node) leaderReportsRemoval() bool {
 	}
 	asked.Wait()
 	return removed.Load()
+}
+
+// Leave removes this node from its cluster. It returns nil only once the remaining members have
+// committed the removal, now or earlier, so that the node's data may be deleted. It retries until ctx
+// ends. The caller should stop proposing first.
+func (n *Node) Leave(ctx context.Context) error {
+	for cause := ErrNoLeader; !n.isSuperseded(); {
+		if n.isMember(n.server) && len(n.raft.servers()) == 1 {
+			return errors.New("the other members have left, so this node has the only copy of the data")
+		}
+		err := n.requestRemoval(ctx)
+		if err == nil {
+			return nil
+		} else if ctx.Err() == nil {
+			cause = err
+		}
+		select {
+		case <-time.After(membershipTick):
+		case <-ctx.Done():
+			return cause
+		}
+	}
+	return nil
+}
+
+// requestRemoval asks every live peer if no leader is known, because a removed node hears from none.
+func (n *Node) requestRemoval(ctx context.Context) error {
+	leadership := n.Leadership()
+	if leadership.Local {
+		return cmp.Or(n.TransferLeadership(WithTransferReason(ctx, "removal")), errors.New("this node was the leader"))
+	}
+	if leadership.Server != "" {
+		_, err := n.sendRequest(ctx, leadership.Server, request{Op: opLeave})
+		return err
+	}
+	for _, m := range n.book.Alive() {
+		if m.Server == n.server || m.ClusterID != n.ClusterID() {
+			continue
+		}
+		if _, err := n.sendRequest(ctx, m.Server, request{Op: opLeave}); err == nil {
+			return nil
+		}
+	}
+	return ErrNoLeader
+}
+
+// commitRemoval answers opLeave.
+func (n *Node) commitRemoval(ctx context.Context, server string) error {
+	if s := n.raft.find(server); s != nil && n.isLeader() {
+		return n.removeServer(ctx, *s)
+	}
+	// The latest configuration may not be committed, and only a leader can commit a barrier after it.
+	term := n.raft.CurrentTerm()
+	err := n.callRaft(ctx, func() raft.Future { return n.raft.Barrier(configChangeTimeout) })
+	if err == nil && (n.isMember(server) || n.raft.CurrentTerm() != term) {
+		return ErrNoLeader
+	}
+	return err
 }
 
 // Removed reports whether this node is no longer a member: the leader has confirmed its removal, or

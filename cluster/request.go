@@ -44,6 +44,8 @@ const (
 	opMeasureLatency requestOp = 8
 	// opEcho asks a node to send back all that it receives after its reply, within requestTimeout.
 	opEcho requestOp = 9
+	// opLeave asks the leader to remove the sender. It succeeds once the removal is committed.
+	opLeave requestOp = 10
 )
 
 const (
@@ -97,6 +99,7 @@ type replyExtension struct {
 	Incomplete      bool    `msgpack:"incomplete,omitempty"` // messages are missing from the state
 	TLS             TLSMode `msgpack:"tls,omitempty"`
 	Warning         string  `msgpack:"warning,omitempty"`
+	Stop            string  `msgpack:"stop,omitempty"`
 	Description     []byte  `msgpack:"description,omitempty"` // the answer to opDescribe
 	StorageProblem  string  `msgpack:"storage_problem,omitempty"`
 	// FreeAfterRefusal is set by a node that has refused a snapshot for lack of disk space. It is
@@ -235,6 +238,10 @@ func (n *Node) serveRequest(from peer.Member, c net.Conn) {
 		r = n.latencyReply(ctx, from.Server)
 	case opEcho:
 		defer latency.Echo(c)
+	case opLeave:
+		if err := n.commitRemoval(ctx, from.Server); err != nil {
+			r.Error = err.Error()
+		}
 	case opDescribe:
 		r = n.describeReply()
 	default:

@@ -86,6 +86,7 @@ type MemberStatus struct {
 	Resources
 	TLS     TLSMode // TLSOff for a release without TLS
 	Warning string  // see Report.Warning
+	Stop    string  // see Report.Stop
 
 	DiskStall string // the operation that its stalled disk has not finished; "" if there is no stall
 	// StorageProblem tells why the member cannot store entries or a snapshot; "" if it can.
@@ -122,6 +123,7 @@ func (n *Node) statusReply() reply {
 		r.AppliedIndex, r.StateHash, r.HashIndex = s.AppliedIndex, s.StateHash, s.HashIndex
 		r.AppliedIndex = n.skipNonCommands(r.AppliedIndex, r.CommitIndex)
 		r.extension.Warning = shorten(s.Warning, maxWarning)
+		r.extension.Stop = s.Stop
 		r.Resources = wireResources{Alarm: s.Alarm, Short: s.Short, DiskFree: s.DiskFree, MinDiskFree: s.MinDiskFree}
 	}
 	var full error
@@ -173,6 +175,7 @@ func (n *Node) Status(ctx context.Context) []MemberStatus {
 			s.AppliedIndex, s.CommitIndex, s.LastIndex, s.StateHash, s.HashIndex = r.AppliedIndex, r.CommitIndex, r.LastIndex, r.StateHash, r.HashIndex
 			s.MaxFeatureLevel, s.Incomplete = r.extension.MaxFeatureLevel, r.extension.Incomplete
 			s.TLS, s.Warning = cmp.Or(r.extension.TLS, TLSOff), r.extension.Warning
+			s.Stop = r.extension.Stop
 			s.Version, s.Commands = r.Member.Version, r.Member.Commands
 			s.DiskStall, s.StorageProblem = r.extension.DiskStall, r.extension.StorageProblem
 			s.Resources = Resources{r.Resources.Alarm, r.Resources.Short, r.Resources.DiskFree, r.Resources.MinDiskFree}

@@ -140,7 +140,7 @@ func (s *Survivor) Recover() (clusterID string, err error) {
 		v.Boots++ // makes the names of the stores that are moved aside unique
 		if !v.Recovering {
 			v.ClusterID, v.Recovering = v.RecoveredClusterID(), true
-			v.Founders, v.Peers, v.SupersededBy = nil, nil, ""
+			v.Founders, v.Peers, v.SupersededBy, v.MajorityOf = nil, nil, "", ""
 		}
 	})
 	if err == nil {

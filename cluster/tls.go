@@ -91,16 +91,23 @@ func (t TLS) mismatch() string {
 		t.Secret + ", and restart them"
 }
 
-// peerFilter returns the function that admits the source of a connection or packet.
-func (t TLS) peerFilter(log *slog.Logger) func(net.Addr) bool {
+var carrierGrade = netip.MustParsePrefix("100.64.0.0/10")
+
+// Admits reports whether the node may answer a peer at an address; see ShortSecret.
+func (t TLS) Admits(from net.Addr) bool {
 	if !t.ShortSecret {
-		return func(net.Addr) bool { return true }
+		return true
 	}
+	source, _ := netip.ParseAddrPort(from.String()) // the zero value is refused
+	ip := source.Addr().Unmap()
+	return ip.IsLoopback() || ip.IsPrivate() || carrierGrade.Contains(ip)
+}
+
+// peerFilter is like Admits, and logs refusals.
+func (t TLS) peerFilter(log *slog.Logger) func(net.Addr) bool {
 	var refusals ratelog.Limiter
-	carrierGrade := netip.MustParsePrefix("100.64.0.0/10")
 	return func(from net.Addr) bool {
-		source, _ := netip.ParseAddrPort(from.String()) // the zero value is refused
-		if ip := source.Addr().Unmap(); ip.IsLoopback() || ip.IsPrivate() || carrierGrade.Contains(ip) {
+		if t.Admits(from) {
 			return true
 		}
 		refusals.Warn(log, "refused a peer with a public address", "remote", from.String(),

@@ -39,16 +39,16 @@ func (a *api) statusLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
 	return a.localLogin(r, a.Access.PermitStatus)
 }
 
-// profileLogin requires the administrator tag, whatever the node's settings. It needs no leader either.
-func (a *api) profileLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
+// administratorLogin requires the administrator tag, whatever the node's settings. It needs no leader either.
+func (a *api) administratorLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
 	if _, ok := a.Access.(userResolver); !ok {
 		return nil, &httpauth.Failure{Status: http.StatusServiceUnavailable, Code: "unavailable",
-			Reason: "profiles need an administrator, and this server has no users"}
+			Reason: "this route needs an administrator, and this server has no users"}
 	}
-	return a.localLogin(r, a.permitProfiles)
+	return a.localLogin(r, a.permitAdministrator)
 }
 
-func (a *api) permitProfiles(id *auth.Identity) error {
+func (a *api) permitAdministrator(id *auth.Identity) error {
 	user, err := a.Access.(userResolver).Principal(id)
 	if err != nil {
 		return err

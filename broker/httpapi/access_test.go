@@ -31,6 +31,7 @@ const (
 	status       // needs the monitoring tag if the status needs a login
 	admin        // needs an administrator
 	change       // needs an administrator or anonymous access
+	host         // as status on the node's host, and as admin elsewhere
 )
 
 // entries gives each route's class and a path that reaches it.
@@ -53,6 +54,7 @@ var entries = map[string]struct {
 	"GET /debug/pprof/{name...}":        {"/debug/pprof/threadcreate", admin},
 	"DELETE /v1/cluster/members/{node}": {members + "FOLLOWER", change},
 	"POST /v1/cluster/transfer-leader":  {httpapi.TransferLeaderPath, change},
+	"PUT /v1/cluster/stop":              {"/v1/cluster/stop?state=none", host},
 }
 
 func TestMatrixCoversEveryRoute(t *testing.T) {
@@ -146,6 +148,10 @@ func (w *world) tryRoutes(t *testing.T, c caller, node *nodetest.Node, statusLog
 			if body = naming(w.leader.ID); !c.removes {
 				want = 401
 			}
+		case e.class == host && c.host == local && (c.monitors || !statusLogin):
+			want = 204
+		case e.class == host:
+			want = 401
 		case e.class == status && statusLogin && !c.monitors:
 			want = 401
 		case e.class == admin && !strings.HasPrefix(c.user, "administrator-"):
@@ -166,6 +172,38 @@ func (w *world) tryRoutes(t *testing.T, c caller, node *nodetest.Node, statusLog
 			t.Errorf("%s by %+v: the refusal names a node or has no challenge: %s", route, c, got.Body)
 		}
 	}
+}
+
+func TestOtherNodesSeeAnAnnouncedStop(t *testing.T) {
+	inWorld(t, "none", false, func(t *testing.T, w *world) {
+		const path = "/v1/cluster/stop?state="
+		guard := w.Client(local, w.followers[0])
+		expect := func(want string) {
+			t.Helper()
+			w.root.Expect("GET", "/v1/cluster", "", 200, `"stop": "`+want+`"`)
+			if got := strings.Count(w.root.Do("GET", "/v1/cluster", "").Body, `"stop": "none"`); (got == 3) != (want == "none") {
+				t.Errorf("%d members are not stopping, and one should be %s", got, want)
+			}
+		}
+		guard.Expect("PUT", path+"soon", "", 400, "must be waiting")
+		w.Client(remote, w.followers[0]).As(webtest.Root).Expect("PUT", path+"waiting", "", 204, "")
+		expect("waiting")
+		time.Sleep(time.Minute) // the guard was killed
+		expect("none")
+		guard.Expect("PUT", path+"imminent", "", 204, "")
+		expect("imminent")
+		w.root.Expect("GET", "/api/health/checks/node-is-quorum-critical", "", 503, "is about to stop")
+		time.Sleep(time.Minute)
+		expect("allowed")
+		if err := w.followers[0].Drain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		expect("drained")
+		if err := w.followers[0].Revive(); err != nil {
+			t.Fatal(err)
+		}
+		expect("none")
+	})
 }
 
 func TestStatusLoginNeedsNoLeader(t *testing.T) {

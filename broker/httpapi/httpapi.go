@@ -51,6 +51,9 @@ type Config struct {
 	Events func() []Event
 	// Remove removes a member from the cluster. It succeeds only on the leader.
 	Remove func(ctx context.Context, nodeID string) error
+	// AnnounceStop records a value of native.MemberStatus.Stop for this node. If it is nil, its
+	// endpoint returns 503.
+	AnnounceStop func(state string) error
 	// Access checks logins, and removes members in place of Remove. If it is nil, no endpoint needs
 	// a login, and profiles are not served.
 	Access Access
@@ -101,9 +104,10 @@ func (a *api) routes() []route {
 		{http.MethodGet, metrics.Path, a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
 		{http.MethodGet, metrics.PerObjectPath, a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
 		{http.MethodGet, metrics.DetailedPath, a.statusLogin, forAnyone(a.metrics.ServeHTTP)},
-		{http.MethodGet, "/debug/pprof/{name...}", a.profileLogin, a.profile},
+		{http.MethodGet, "/debug/pprof/{name...}", a.administratorLogin, a.profile},
 		{http.MethodDelete, "/v1/cluster/members/{node}", a.changeLogin, a.remove},
 		{http.MethodPost, TransferLeaderPath, a.changeLogin, a.transferLeader},
+		{http.MethodPut, "/v1/cluster/stop", a.hostLogin, forAnyone(a.announceStop)},
 	}
 }
 

@@ -128,8 +128,24 @@ func (c *call) hasFreeSockets() error {
 	return nil
 }
 
-// legacyNodeCheck checks the named node, or else this one. Unlike the other checks, it reports a
-// failure with status 200.
+// awaitReady is like isReady, but waits out an election.
+func (c *call) awaitReady() error {
+	for deadline := time.Now().Add(catchUpTimeout); ; {
+		err := c.isReady()
+		if err == nil || time.Now().After(deadline) {
+			return err
+		}
+		select {
+		case <-time.After(catchUpPoll):
+		case <-c.ctx.Done():
+			return err
+		}
+	}
+}
+
+// legacyNodeCheck checks the named node, or else this one. Unlike the other checks, it reports an
+// alarm and another node's failure with status 200. Load balancers read only the status, so it is
+// 503 if this node cannot serve.
 func (c *call) legacyNodeCheck() error {
 	problem, _ := c.Broker.Alarm()
 	if len(c.args) > 0 && !c.isNameOf(c.nodeID(), c.args[0]) {
@@ -142,8 +158,8 @@ func (c *call) legacyNodeCheck() error {
 			return errNotFound
 		}
 		problem = problemOf(&status.Members[i])
-	} else if err := c.isReady(); err != nil {
-		problem = err.Error()
+	} else if err := c.awaitReady(); err != nil {
+		return c.unhealthy(c.visibleAlarm(err.Error()), object{})
 	}
 	if problem != "" {
 		return c.ok(object{"status": "failed", "reason": c.visibleAlarm(problem)})
@@ -161,6 +177,8 @@ func problemOf(m *native.MemberStatus) string {
 		return leftBehind
 	case m.Quarantine != "":
 		return "the node is quarantined: " + m.Quarantine
+	case m.Stop == native.StopDrained:
+		return "the node is drained"
 	}
 	return m.Alarm
 }

@@ -66,7 +66,7 @@ type quorum struct {
 	selfVotes bool
 	healthy   int      // other voters that could take over
 	behind    []string // one description per voter that only has to catch up
-	problems  []string // one description per voter that is unreachable, stalled, full or quarantined
+	problems  []string // one description per voter that is unreachable, stalled, full, quarantined or stopping
 }
 
 // quorumWithout classifies the voters other than self. A voter counts as caught up if it has
@@ -82,6 +82,10 @@ func quorumWithout(self string, status native.ClusterStatus, target uint64) (q q
 			q.selfVotes = true
 		case m.Unavailable() != "":
 			q.problems = append(q.problems, m.ID+" "+m.Unavailable())
+		case m.Stop == native.StopDrained:
+			q.problems = append(q.problems, m.ID+" is drained")
+		case m.Stop == native.StopImminent:
+			q.problems = append(q.problems, m.ID+" is about to stop")
 		case m.StateHashIndex < target:
 			q.behind = append(q.behind, fmt.Sprintf("%s has applied entry %d of %d", m.ID, m.StateHashIndex, target))
 		default:

@@ -25,6 +25,11 @@ const (
 	portPollInterval = 10 * time.Millisecond
 )
 
+var (
+	errDrained      = errors.New("this node is drained; revive or restart it")
+	errNotListening = errors.New("this node has not opened its ports yet")
+)
+
 // messagingGate says whether the ports for AMQP, MQTT and STOMP listen.
 type messagingGate struct {
 	mu sync.Mutex // held while the ports open or close, and while the fields below change
@@ -34,7 +39,18 @@ type messagingGate struct {
 	failed      chan error // capacity 1; receives why a port did not open once the node was ready
 }
 
-func (g *messagingGate) isOpen() bool { return !g.awaitsReady.Load() && !g.drained.Load() }
+func (g *messagingGate) isOpen() bool { return g.whyClosed() == nil }
+
+// whyClosed returns nil while the ports are open.
+func (g *messagingGate) whyClosed() error {
+	switch {
+	case g.drained.Load():
+		return errDrained
+	case g.awaitsReady.Load():
+		return errNotListening
+	}
+	return nil
+}
 
 // messagingListeners returns the listeners that the gate controls.
 func (p *clientPorts) messagingListeners() []*listener.Listener {
@@ -154,6 +170,7 @@ func (s *Server) Revive() error {
 		return errors.Join(err, s.ports.setMessaging(false))
 	}
 	g.drained.Store(false)
+	s.stop.Withdraw()
 	s.relay.SetDrained(false)
 	return nil
 }

@@ -23,6 +23,11 @@ func expectListening(r route, want bool, addresses ...string) {
 	}
 }
 
+// balancerChecks are the routes by which a load balancer may choose nodes.
+var balancerChecks = []string{"/healthz/ready", "/api/healthchecks/node", "/api/healthchecks/node/", "/api/aliveness-test/%2F",
+	"/api/health/checks/alarms", "/api/health/checks/local-alarms", "/api/health/checks/virtual-hosts",
+	"/api/health/checks/below-node-connection-limit", "/api/health/checks/is-in-service", "/api/health/checks/ready-to-serve-clients"}
+
 func TestDrainClosesMessagingPortsAndKeepsTheVote(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		nodes := nodetest.Start(t, 3, nodetest.WithHTTP, nodetest.WithSTOMP, func(c *server.Config) { c.Listeners = []server.Listener{} })
@@ -45,16 +50,25 @@ func TestDrainClosesMessagingPortsAndKeepsTheVote(t *testing.T) {
 		expectListening(r, false, n.AMQPAddr(), n.STOMPAddr(), mqttAddr)
 		expectText(t, r.get(n.HTTPAddr(), "/healthz/ready"), "503", "drained")
 		expectText(t, r.get(n.HTTPAddr(), "/api/health/checks/protocol-listener/amqp"), "503")
+		for _, path := range balancerChecks {
+			expectText(t, r.get(n.HTTPAddr(), path), "503", "drained")
+		}
+		expectText(t, r.get(n.HTTPAddr(), "/api/health/checks/node-is-quorum-critical"), "200")
 		leader := nodes.Leader()
 		if leader == n {
 			t.Fatal("the drained node still leads")
 		}
+
+		expectText(t, r.get(leader.HTTPAddr(), "/api/health/checks/node-is-quorum-critical"), "503", n.ID+" is drained")
 
 		nodes.Others(n, leader)[0].Kill()
 		conn, err = r.amqp(leader.AMQPAddr())
 		succeed(t, err)
 		roundTrip(t, conn)
 		succeed(t, n.Revive())
+		for _, path := range balancerChecks {
+			expectText(t, r.get(n.HTTPAddr(), path), "200")
+		}
 		expectText(t, r.mqtt(mqttAddr, mqtt.V5, nil), "code 0:")
 		conn, err = r.amqp(n.AMQPAddr())
 		succeed(t, err)
@@ -70,6 +84,9 @@ func TestMessagingPortsOpenWhenTheNodeIsFirstReady(t *testing.T) {
 		const formed = "/api/health/checks/reached-target-cluster-size"
 		expectText(t, r.get(n.HTTPAddr(), formed), "503")
 		expectListening(r, false, n.AMQPAddr(), n.MQTTAddr())
+		for _, path := range balancerChecks {
+			expectText(t, r.get(n.HTTPAddr(), path), "503")
+		}
 
 		other := nodes.Add(configure)
 		nodes.Await("readiness", func() bool { return n.Ready(t.Context()) == nil })
@@ -78,5 +95,6 @@ func TestMessagingPortsOpenWhenTheNodeIsFirstReady(t *testing.T) {
 		nodes.Await("the loss of readiness", func() bool { return n.Ready(t.Context()) != nil })
 		expectListening(r, true, n.AMQPAddr(), n.MQTTAddr())
 		expectText(t, r.get(n.HTTPAddr(), formed), "200")
+		expectText(t, r.get(n.HTTPAddr(), "/api/healthchecks/node"), "503", "no leader")
 	})
 }

@@ -18,7 +18,7 @@ func (s *Server) Ready(ctx context.Context) error {
 		return err
 	}
 	if s.ports.gate.awaitsReady.Load() {
-		return errors.New("this node has not opened its ports yet")
+		return errNotListening
 	}
 	return nil
 }
@@ -26,7 +26,7 @@ func (s *Server) Ready(ctx context.Context) error {
 // ready is the check of the health routes.
 func (s *Server) ready(ctx context.Context) error {
 	if s.ports.gate.drained.Load() {
-		return errors.New("this node is drained; revive or restart it")
+		return errDrained
 	}
 	return s.Ready(ctx)
 }
@@ -45,17 +45,13 @@ func (s *Server) caughtUp(ctx context.Context) error {
 	return s.definitionsReady()
 }
 
-// minorityOfList reports a cluster with at most half of the listed nodes. It must not serve clients,
-// because the other nodes may serve a cluster of their own.
+// minorityOfList reports a cluster that must not serve clients; see cluster.Node.IsMinorityOfList.
 func (s *Server) minorityOfList() []nodeinfo.Problem {
 	c := &s.config.Cluster
-	if c.ListedAs == nil || !s.running.Load() {
+	if !s.running.Load() || !s.node.IsMinorityOfList() {
 		return nil
 	}
 	members, totals := len(s.node.Members()), s.machine.Totals()
-	if members == 0 || members > c.BootstrapExpect/2 {
-		return nil
-	}
 	return []nodeinfo.Problem{{Critical: true, Runbook: "a-node-is-not-ready",
 		Summary: fmt.Sprintf("the cluster of node %s has only %d of the %d listed nodes, with %d queues and %d messages",
 			s.node.Self().NodeID, members, c.BootstrapExpect, totals.Queues, totals.Messages),

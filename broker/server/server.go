@@ -24,6 +24,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 	"github.com/warrenmq/warren/broker/internal/frontend/holder"
 	"github.com/warrenmq/warren/broker/internal/frontend/stomp"
+	"github.com/warrenmq/warren/broker/internal/internode/members"
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 	"github.com/warrenmq/warren/broker/mqtt"
@@ -123,7 +124,9 @@ type Server struct {
 	web        *http.Server
 	routes     http.Handler // of web, before it is adapted to the HTTP port
 	api        http.Handler // the management API, without forwarding
-	management *relay.Web   // forwards management requests to the leader
+	ownAPI     http.Handler // the routes of httpapi
+	stop       members.Stop
+	management *relay.Web // forwards management requests to the leader
 	sharers    atomic.Pointer[[]sharer]
 	timeline   *timeline.Timeline
 	drops      timeline.Drops
@@ -292,7 +295,8 @@ func (s *Server) report() cluster.Report {
 	totals, resources := s.machine.Totals(), s.resources()
 	return cluster.Report{AppliedIndex: index, StateHash: hash, HashIndex: hashIndex, ClusterID: s.machine.ClusterID(),
 		Bytes: totals.MessageBytes, Unfinished: totals.UploadBytes, SnapshotDue: s.snapshotDue(), Resources: resources,
-		BurstBytes: s.burstBytes(resources.DiskFree), Reclaimable: s.machine.Uncollected(), Warning: s.exposure()}
+		BurstBytes: s.burstBytes(resources.DiskFree), Reclaimable: s.machine.Uncollected(), Warning: s.exposure(),
+		Stop: s.stop.State(s.ports.gate.drained.Load())}
 }
 
 func (s *Server) stateFailed(err error) {

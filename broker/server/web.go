@@ -2,9 +2,11 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +29,7 @@ type HTTP struct {
 const (
 	formedPath   = "/api/health/checks/reached-target-cluster-size"
 	membersPath  = "/v1/cluster/members/"
+	stopPath     = "/v1/cluster/stop"
 	profilesPath = "/debug/pprof/"
 )
 
@@ -40,6 +43,7 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 		Broker: s.broker.Stats, Node: s.node.Stats, Machine: s.machine.Totals, Applied: s.machine.Applied,
 		Metrics: s.metricSources(node.Report), OpenConsole: s.config.Metrics.Open,
 		Version: s.config.Cluster.Version, Diagnostics: figures, Problems: s.problems(figures), Events: s.timeline.Events,
+		AnnounceStop: s.stop.Announce,
 	})
 	stopping, stop := context.WithCancel(context.Background())
 	here := management.New(management.Config{Broker: s.broker, Status: s.broker.Status, Version: s.config.Cluster.Version, Logger: s.log,
@@ -51,12 +55,14 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 			here.ServeHTTP(w, r)
 		}
 	}), s.log)
-	s.api = here
+	s.api, s.ownAPI = here, own
 	s.sharers.Store(&[]sharer{s.broker, leader, here.(sharer)})
 	routes := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch path := r.URL.EscapedPath(); {
+		switch path, closed := r.URL.EscapedPath(), s.ports.gate.whyClosed(); {
 		case path == formedPath && (r.Method == http.MethodGet || r.Method == http.MethodHead):
 			s.serveFormed(w)
+		case closed != nil && isBalancerCheck(path):
+			failCheck(w, closed.Error())
 		case management.Local(path):
 			here.ServeHTTP(w, r)
 		case strings.HasPrefix(path, "/api/") || path == httpapi.TransferLeaderPath,
@@ -82,13 +88,27 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 // serveFormed answers, without a login, whether this node belongs to a cluster. RabbitMQ's Cluster
 // Operator restarts a pod that fails this check for five minutes, so it ignores catching up.
 func (s *Server) serveFormed(w http.ResponseWriter) {
-	w.Header().Set("Content-Type", "application/json")
-	body := `{"status":"ok"}`
 	if s.node.ClusterID() == "" {
-		w.WriteHeader(http.StatusServiceUnavailable)
-		body = `{"status":"failed","reason":"this node is waiting for the other nodes to form a cluster"}`
+		failCheck(w, "this node is waiting for the other nodes to form a cluster")
+		return
 	}
-	_, _ = io.WriteString(w, body) // fails if the client has left
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = io.WriteString(w, `{"status":"ok"}`) // fails if the client has left
+}
+
+// isBalancerCheck reports whether a load balancer may choose nodes by a health check that does not
+// itself ask whether the node is ready. RabbitMQ closes its HTTP port with its other ports, so these
+// checks fail there while clients cannot connect.
+func isBalancerCheck(path string) bool {
+	check, _ := strings.CutPrefix(strings.TrimSuffix(path, "/"), "/api/health/checks/")
+	return strings.HasPrefix(path, "/api/aliveness-test/") ||
+		slices.Contains([]string{"/api/healthchecks/node", "alarms", "local-alarms", "virtual-hosts", "below-node-connection-limit"}, check)
+}
+
+func failCheck(w http.ResponseWriter, reason string) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(http.StatusServiceUnavailable)
+	_, _ = fmt.Fprintf(w, `{"status":"failed","reason":%q}`, reason) // fails if the client has left
 }
 
 func (s *Server) serveWeb(l *listener.Listener) {
@@ -116,9 +136,12 @@ func serveHTTP(l *listener.Listener, handler http.Handler, exempt func(*http.Req
 // forwards the request to the leader, which accepts it only over TLS between nodes.
 func (s *Server) Administer(w http.ResponseWriter, r *http.Request, name string) {
 	r = httpauth.AsLocalAdministrator(r, name)
-	if path := r.URL.EscapedPath(); management.Local(path) || strings.HasPrefix(path+"/", "/api/nodes/") {
+	switch path := r.URL.EscapedPath(); {
+	case path == stopPath:
+		s.ownAPI.ServeHTTP(w, r)
+	case management.Local(path) || strings.HasPrefix(path+"/", "/api/nodes/"):
 		s.api.ServeHTTP(w, r)
-	} else {
+	default:
 		s.management.ServeHTTP(w, r)
 	}
 }

@@ -117,8 +117,8 @@ var golden = []struct {
 		Native: "a", AMQP: "b", HTTP: "h", Raft: "r", Gossip: "g", AppliedIndex: 3, CommitIndex: 4, StateHash: "ff",
 		StateHashIndex: 3, Version: "v", Alarm: "x", Short: "y", DiskFree: 5, MinDiskFree: 6,
 		SupportedFeatureLevel: 9, MaxFeatureLevel: 8, Quarantine: "q", ClusterTLS: "t", Warning: "w", DiskStall: "s",
-		StorageProblem: "p"}}, 7}},
-		"9a 07 01 00 a0 a163 a16e a16c 02 91 dc0017a16ea66c6561646572a161a162a168a172a1670304a2666603a176a178a1790506 09 08 a171 a174 a177 a173 a170 07"},
+		StorageProblem: "p", Stop: StopWaiting}}, 7}},
+		"9a 07 01 00 a0 a163 a16e a16c 02 91 dc0018a16ea66c6561646572a161a162a168a172a1670304a2666603a176a178a1790506 09 08 a171 a174 a177 a173 a170 a777616974696e67 07"},
 }
 
 func unhex(t testing.TB, s string) []byte {

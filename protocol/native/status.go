@@ -58,7 +58,19 @@ type MemberStatus struct {
 	DiskStall string `json:"disk_stall,omitempty" msgpack:"disk_stall"`
 	// StorageProblem tells why the member cannot store entries or a snapshot, if it cannot.
 	StorageProblem string `json:"storage_problem,omitempty" msgpack:"storage_problem"`
+	// Stop tells whether the member is about to be stopped. It is empty if the member is unreachable,
+	// or runs release 0.5.0 or earlier.
+	Stop string `json:"stop,omitempty" msgpack:"stop"`
 }
+
+// The values of MemberStatus.Stop. A stop guard is the command that waits until a node may stop.
+const (
+	StopNone     = "none"
+	StopWaiting  = "waiting"  // the member's stop guard runs
+	StopImminent = "imminent" // its guard has just passed
+	StopAllowed  = "allowed"  // its guard passed earlier, and it has not restarted since
+	StopDrained  = "drained"  // it is drained, and no guard runs
+)
 
 // LeftBehind reports whether the member's disk is full and the majority continues without it.
 func (m *MemberStatus) LeftBehind() bool { return m.Short != "" && m.Alarm == "" }
@@ -80,7 +92,7 @@ func (m *MemberStatus) Unavailable() string {
 }
 
 func (m *MemberStatus) fields(c *codec) {
-	outer, ok := c.beginNested(23)
+	outer, ok := c.beginNested(24)
 	if !ok {
 		return
 	}
@@ -107,6 +119,7 @@ func (m *MemberStatus) fields(c *codec) {
 	c.string(&m.Warning)
 	c.string(&m.DiskStall)
 	c.string(&m.StorageProblem)
+	c.string(&m.Stop)
 	c.endNested(outer)
 }
 

@@ -70,6 +70,9 @@ type Record struct {
 	Quarantined string `json:",omitempty"`
 	// FeatureLevel is the highest feature level that this node has applied.
 	FeatureLevel uint16 `json:",omitempty"`
+	// MajorityOf identifies the list of nodes of which this node's cluster has had more than half as
+	// voters. The cluster may then shrink without being taken for a stray volume (rule 23).
+	MajorityOf string `json:",omitempty"`
 	// Peers holds the latest known boot counter and boot ID of each other server (rule 18).
 	Peers map[string]Boot `json:",omitempty"`
 }

@@ -2,7 +2,7 @@ package cli
 
 import (
 	"context"
-	"net"
+	"net/http"
 	"strconv"
 	"time"
 
@@ -15,9 +15,9 @@ import (
 
 type clusterPrepareStop struct {
 	HTTP         string        `name:"http" env:"WARREN_HTTP_ADDR" default:"127.0.0.1:15672" placeholder:"HOST:PORT" help:"HTTP address of the node on this host. The default follows WARREN_BIND."`
-	Delay        time.Duration `default:"5s" help:"Least time to wait. It must be long enough for another node to finish stopping."`
+	Delay        time.Duration `default:"5s" help:"Least time to wait. The commands of nodes that are stopped together see each other meanwhile."`
 	MaxWait      time.Duration `default:"10m" help:"How long to wait for the other nodes after --delay, before the command fails."`
-	Port         uint16        `default:"5691" help:"Port on which this command tells the same command on other hosts that the node is about to stop."`
+	Port         uint16        `default:"5691" help:"Port on which this command announces the stop to other hosts if the nodes cannot, as during an upgrade."`
 	User         string        `env:"WARREN_USER" help:"User to log in as, if the cluster's status needs a login."`
 	PasswordFile string        `env:"WARREN_PASSWORD_FILE" placeholder:"FILE" help:"File with that user's password."`
 	connectTLS
@@ -44,19 +44,18 @@ func (p *clusterPrepareStop) Run(ctx context.Context, command *kong.Context, std
 			return err
 		}
 	}
-	port := strconv.Itoa(int(p.Port))
-	if listener, err := net.Listen("tcp", ":"+port); err != nil {
-		warn(std.Err, "other nodes cannot see that this one is about to stop: "+err.Error())
-	} else {
-		defer stopguard.Announce(listener)()
-	}
 	return stopguard.Guard{
+		Port: stopguard.Port(strconv.Itoa(int(p.Port))),
 		Status: func(ctx context.Context) (status native.ClusterStatus, err error) {
 			err = node.get(ctx, "/v1/cluster", &status)
 			return status, err
 		},
-		IsStopping: func(ctx context.Context, m native.MemberStatus) bool {
-			return stopguard.Probe(ctx, stopguard.Address(m, port))
+		Announce: func(ctx context.Context, state string) error {
+			response, err := node.send(ctx, http.MethodPut, stopguard.AnnouncePath(state))
+			if err != nil {
+				return err
+			}
+			return response.Body.Close()
 		},
 		Report: func(reason string) { _ = printLine(std.Err, "waiting: %s", reason) },
 		Delay:  p.Delay, MaxWait: p.MaxWait,

@@ -86,7 +86,12 @@ func trustOnly(config *tls.Config, leaf *x509.Certificate) {
 
 // open returns the successful response for a path. The caller must close its body.
 func (n nodeClient) open(ctx context.Context, path string) (*http.Response, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, httpURL(n.login.tls, n.address, path), nil)
+	return n.send(ctx, http.MethodGet, path)
+}
+
+// send is like open, for any method.
+func (n nodeClient) send(ctx context.Context, method, path string) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, method, httpURL(n.login.tls, n.address, path), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -95,14 +100,14 @@ func (n nodeClient) open(ctx context.Context, path string) (*http.Response, erro
 	if err != nil {
 		return nil, fmt.Errorf("no response from %s: %w", n.address, err)
 	}
-	if response.StatusCode == http.StatusOK {
+	if response.StatusCode == http.StatusOK || response.StatusCode == http.StatusNoContent {
 		return response, nil
 	}
 	defer response.Body.Close()
 	switch code := response.StatusCode; {
 	case code == http.StatusUnauthorized && n.fallback.user != "" && request.Header.Get("Authorization") == "":
 		n.login.user, n.login.password = n.fallback.user, n.fallback.password
-		return n.open(ctx, path)
+		return n.send(ctx, method, path)
 	case code == http.StatusNotFound:
 		return nil, fmt.Errorf("%s has no %s; it may run an older release", n.address, path)
 	case code == http.StatusConflict:

@@ -2,17 +2,18 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
 	"net/http"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/host/adminsocket"
 	"github.com/warrenmq/warren/cmd/internal/host/config"
 	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
+	"github.com/warrenmq/warren/cmd/internal/host/recall"
 )
 
 // appRunner runs the nodes of one rabbitmq-server process in turn. RabbitMQ's commands call such a node
@@ -23,6 +24,7 @@ type appRunner struct {
 	out      io.Writer
 	exit     context.CancelCauseFunc // ends the process
 	requests chan appRequest
+	recalls  chan recall.Call
 	state    serveState
 	local    atomic.Pointer[localNode]
 
@@ -31,29 +33,33 @@ type appRunner struct {
 	log      *slog.Logger
 	stopNode context.CancelFunc
 	ended    chan error // receives the node's result; nil while no node runs
-	hadPeers bool       // the node that stopped last was a member of a larger cluster
+	// These describe the node that stopped last, while no node runs.
+	member    *stoppedMember // nil if it had no other members
+	separate  bool           // see localNode.isSeparate
+	listening func()         // closes the port for recalls; nil while that is closed
 }
 
 type appRequest struct {
+	ctx           context.Context // ends when the client leaves
 	path, account string
+	name          string     // of the node to join
 	result        chan error // capacity 1
 }
 
-const (
-	appStopped = "it was stopped with stop_app; run rabbitmqctl start_app"
-	// membersTimeout limits the wait for other members' reports. Those that send none still count.
-	membersTimeout = time.Second
-)
+const appStopped = "it was stopped with stop_app; run rabbitmqctl start_app"
 
 func (a *appRunner) serveHTTP(w http.ResponseWriter, r *http.Request, account string) {
 	switch r.Method + " " + r.URL.Path {
 	case "POST " + adminsocket.StopPath:
 		a.exit(errors.New("requested by " + account))
-	case "POST " + adminsocket.StopAppPath, "POST " + adminsocket.StartAppPath, "POST " + adminsocket.ResetPath:
-		request := appRequest{r.URL.Path, account, make(chan error, 1)}
+	case "POST " + adminsocket.StopAppPath, "POST " + adminsocket.StartAppPath, "POST " + adminsocket.ResetPath, "POST " + adminsocket.JoinPath:
+		request := appRequest{ctx: r.Context(), path: r.URL.Path, account: account, result: make(chan error, 1)}
+		_ = json.NewDecoder(io.LimitReader(r.Body, 1<<10)).Decode(&request.name) // only JoinPath has a body
 		select {
 		case a.requests <- request:
-			if err := <-request.result; err != nil {
+			if err := <-request.result; errors.As(err, new(unlistedError)) {
+				refuseRequest(w, http.StatusPreconditionFailed, err.Error())
+			} else if err != nil {
 				refuseRequest(w, http.StatusConflict, err.Error())
 			}
 		case <-r.Context().Done():
@@ -83,6 +89,7 @@ func (a *appRunner) configure(local *localNode) error {
 
 // run starts the configured node, and handles requests until ctx ends or a node fails.
 func (a *appRunner) run(ctx context.Context) error {
+	defer a.stopListening()
 	if err := a.start(ctx, a.local.Load()); err != nil {
 		return err
 	}
@@ -95,8 +102,10 @@ func (a *appRunner) run(ctx context.Context) error {
 			return <-a.ended
 		case err := <-a.ended:
 			return err
+		case call := <-a.recalls:
+			a.answer(ctx, call)
 		case r := <-a.requests:
-			action, err := a.handle(ctx, r.path)
+			action, err := a.handle(ctx, r)
 			if action != "" && err == nil {
 				auditLocal(a.log, action, r.account)
 			}
@@ -109,25 +118,30 @@ func (a *appRunner) run(ctx context.Context) error {
 }
 
 // handle returns the action's name in the audit log, or "" if nothing was done.
-func (a *appRunner) handle(ctx context.Context, path string) (action string, err error) {
+func (a *appRunner) handle(ctx context.Context, r appRequest) (action string, err error) {
 	switch running := a.ended != nil; {
-	case path == adminsocket.StopAppPath && running:
-		return "node.stop", a.stop(ctx)
-	case path == adminsocket.StartAppPath && !running:
+	case r.path == adminsocket.StopAppPath && running:
+		return "node.stop", a.stop()
+	case r.path == adminsocket.StartAppPath && !running:
 		return "node.start", a.restart(ctx)
-	case path != adminsocket.ResetPath:
+	case r.path == adminsocket.JoinPath:
+		return "", a.join(r.name)
+	case r.path != adminsocket.ResetPath:
 		return "", nil
 	case running:
 		return "", errors.New("the node is running; run rabbitmqctl stop_app first")
-	case a.hadPeers:
-		return "", errors.New("the data belongs to a cluster with other nodes; to replace this node, stop it and move " +
-			a.dataDir + " away; if the majority is lost, use warren recover")
 	}
-	return "node.reset", resetData(a.dataDir)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.ctx, cancel)()
+	return "node.reset", a.reset(ctx)
 }
 
 func (a *appRunner) start(ctx context.Context, local *localNode) error {
 	if err := finishReset(a.dataDir); err != nil {
+		return err
+	}
+	if err := checkJoin(local, a.dataDir); err != nil {
 		return err
 	}
 	s := a.settings
@@ -155,21 +169,28 @@ func (a *appRunner) restart(ctx context.Context) error {
 		return err
 	}
 	a.settings.HugePages = config.Size{} // the heap still has those of the first node
-	return a.start(ctx, local)
+	a.stopListening()
+	if err = a.start(ctx, local); err != nil {
+		a.listenForRecalls()
+	}
+	return err
 }
 
-func (a *appRunner) stop(ctx context.Context) error {
-	node, info := a.local.Load().current()
+func (a *appRunner) stop() error {
+	local := a.local.Load()
+	node, info := local.current()
 	info.Stopped, info.NotReady = true, appStopped
 	a.local.Store(&localNode{info: info})
 	a.state.appStopped.Store(true)
 	a.state.node.Store(nil)
 
-	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
-	defer cancel()
-	a.hadPeers = len(node.Node().Status(ctx)) > 1
 	a.stopNode()
 	err := <-a.ended
-	a.ended = nil
+	a.ended, a.settings.HugePages = nil, config.Size{}
+	a.member, a.separate = nil, local.isSeparate(node.Node())
+	if hasOtherMembers(node.Node()) {
+		a.member = &stoppedMember{local, a.settings}
+	}
+	a.listenForRecalls()
 	return err
 }

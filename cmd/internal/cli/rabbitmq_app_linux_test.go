@@ -164,7 +164,7 @@ func TestRabbitMQCommandsOfHooksSucceed(t *testing.T) {
 	s.ctl("check_protocol_listener amqp", 69, "No active listener")
 	s.run("rabbitmq-upgrade", "revive", 0, "")
 	s.ctl("check_protocol_listener amqp", 0, "A listener for protocol amqp is running on node rabbit@localhost.\n")
-	s.run("rabbitmq-queues", "grow", 64, "every node has every queue")
+	s.run("rabbitmq-queues", "grow rabbit@localhost all", 0, "Every node has every queue, so nothing needs to move\n")
 	if log := stop(); !strings.Contains(log, "node stopped") || strings.Contains(log, "became leader") {
 		t.Errorf("the log level did not change from error to info:\n%s", log)
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +14,7 @@ import (
 	raft "github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cmd/internal/host/pki"
 	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
+	"github.com/warrenmq/warren/cmd/internal/host/recall"
 )
 
 const (
@@ -40,14 +41,10 @@ func newClusterSettings(site rabbitconf.Site, list *rabbitconf.Cluster) (*cluste
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), peerProbeTimeout)
-	defer cancel()
-	own, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", list.Self.Host()) // a pod's name may not resolve yet
 	isRemote := func(n rabbitconf.NodeName) bool { return n != list.Self && !n.IsLoopback() }
-	if len(own) > 0 && !slices.ContainsFunc(own, func(ip netip.Addr) bool { return !ip.IsLoopback() }) &&
-		slices.ContainsFunc(list.Nodes, isRemote) {
-		return nil, fmt.Errorf("the host of %s resolves only to the loopback address %s, which other nodes cannot reach; "+
-			"give it this host's network address in /etc/hosts or in DNS", list.Self, own[0].Unmap())
+	if (list.Self.IsLoopback() || strings.EqualFold(list.Self.Host(), "localhost")) && slices.ContainsFunc(list.Nodes, isRemote) {
+		return nil, fmt.Errorf("the host of %s resolves only to the loopback address, which other nodes cannot reach; "+
+			"set RABBITMQ_NODENAME to the name by which they know this host", list.Self)
 	}
 	credentials, err := pki.FromCookie(cookie, list.Domain)
 	return &clusterSettings{Cluster: list, credentials: credentials}, err
@@ -85,7 +82,7 @@ func (s *clusterSettings) missingPeers(ctx context.Context) string {
 	node := s.node.Load().Node()
 	need, task, electing := len(s.Nodes), "form a cluster", false
 	switch voters := len(node.Voters()); {
-	case voters > 0 && len(node.Members()) <= need/2: // it grows only when all listed nodes run
+	case node.IsMinorityOfList(): // it grows only when all listed nodes run
 	case node.Leadership().Server != "":
 		return ""
 	case voters > 0:
@@ -96,8 +93,10 @@ func (s *clusterSettings) missingPeers(ctx context.Context) string {
 	for _, address := range s.Peers() {
 		dials.Go(func() {
 			if c, err := (&net.Dialer{Timeout: peerProbeTimeout}).DialContext(ctx, "tcp", address); err == nil {
-				present.Add(1)
 				_ = c.Close()
+				if !recall.IsStopped(ctx, address, s.credentials) {
+					present.Add(1)
+				}
 			}
 		})
 	}

@@ -123,7 +123,8 @@ func (l *localNode) describe(ctx context.Context) adminsocket.Node {
 	}
 	raft, totals := node.Node(), node.Machine().Totals()
 	info.State = &adminsocket.NodeState{ID: raft.Self().NodeID, ClusterName: node.Broker().ClusterName(),
-		Formed: raft.ClusterID() != "", HasLeader: raft.Leadership().Server != "", Voters: len(raft.Voters()),
+		Formed: raft.ClusterID() != "", HasLeader: raft.Leadership().Server != "",
+		Members: len(raft.Members()), Voters: len(raft.Voters()),
 		Connections: int(node.Broker().Stats().Connections), Queues: totals.Queues, Vhosts: totals.Vhosts}
 	if info.Clustered { // only the leader has that count, and it covers all nodes
 		info.State.Connections, _ = node.Broker().Sockets()
@@ -146,6 +147,13 @@ func (l *localNode) serveHTTP(w http.ResponseWriter, r *http.Request, account st
 	case route == "GET "+adminsocket.ClusterPath:
 		status, _ := node.Broker().Status(r.Context()) // never fails: a silent member is reported as unreachable
 		_ = out.Encode(status)
+	case route == "POST "+adminsocket.ForgetPath:
+		var name string
+		if err := in.Decode(&name); err != nil {
+			fail(http.StatusBadRequest, err.Error())
+		} else if err := l.cluster.forget(r.Context(), node, name, w, account); err != nil {
+			fail(http.StatusConflict, err.Error())
+		}
 	case route == "POST "+adminsocket.DrainPath:
 		auditLocal(l.log, "node.drain", account)
 		if err := node.Drain(r.Context()); err != nil {

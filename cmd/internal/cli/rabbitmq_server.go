@@ -24,6 +24,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/host/config"
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
+	"github.com/warrenmq/warren/cmd/internal/host/recall"
 	"github.com/warrenmq/warren/cmd/internal/host/systemd"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -65,7 +66,8 @@ func serveAsRabbitMQ(ctx context.Context, args []string, std Streams) error {
 	if len(args) > 0 {
 		return detach(ctx, site)
 	}
-	app := &appRunner{site: site, dataDir: site.DataDir(), out: std.Out, requests: make(chan appRequest)}
+	app := &appRunner{site: site, dataDir: site.DataDir(), out: std.Out, requests: make(chan appRequest),
+		recalls: make(chan recall.Call)}
 	app.local.Store(local)
 	app.state.needsPeers = func(ctx context.Context) bool { return app.local.Load().cluster.missingPeers(ctx) != "" }
 	ctx, app.exit = context.WithCancelCause(ctx)

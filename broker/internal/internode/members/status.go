@@ -39,6 +39,7 @@ func Describe(m cluster.MemberStatus) native.MemberStatus {
 	row.Alarm, row.Short, row.DiskFree, row.MinDiskFree = m.Alarm, m.Short, m.DiskFree, m.MinDiskFree
 	row.MaxFeatureLevel, row.ClusterTLS, row.Warning = m.MaxFeatureLevel, string(m.TLS), m.Warning
 	row.DiskStall, row.StorageProblem = m.DiskStall, m.StorageProblem
+	row.Stop = m.Stop
 	if row.Quarantine = m.Quarantined; m.Incomplete && m.Quarantined == "" {
 		row.Quarantine = "messages are missing from its state"
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/internal/host/adminsocket"
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
+	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
@@ -26,17 +26,58 @@ const (
 
 func clusterCommands() []command {
 	post := func(path string) func(*call) error { return func(c *call) error { return c.post(path) } }
-	nothingToMove := func(c *call) error { return c.report("Every node has every queue, so nothing needs to move") }
 	return []command{
 		{"cluster_status", "Cluster status of node {node} ...", loadedNode, (*call).clusterStatus},
 		{"await_online_nodes COUNT", "Waiting for {0} nodes ...", noNode, (*call).awaitOnlineNodes},
-		{"forget_cluster_node NAME", "Removing node {0} from the cluster", readyNode, (*call).forget},
+		{"forget_cluster_node NAME", "Removing node {0} from the cluster", loadedNode, (*call).forget},
+		{"join_cluster [--disc] [--ram] NAME", "Clustering node {node} with {0}", noNode, (*call).join},
+		{"change_cluster_node_type TYPE", "", anyNode, func(c *call) error { return c.report("Every node keeps its data on disk") }},
 		{"drain", "Will put node {node} into maintenance mode. The node will no longer serve any client traffic!", loadedNode,
 			post(adminsocket.DrainPath)},
 		{"revive", "Will put node {node} back into regular operating mode.", loadedNode, post(adminsocket.RevivePath)},
 		{"rebalance [all|quorum|classic|stream] [--vhost-pattern=PATTERN] [--queue-pattern=PATTERN]", "", readyNode, nothingToMove},
 		{"post_upgrade", "", readyNode, nothingToMove},
+		{"grow NAME all|even [--vhost-pattern=PATTERN] [--queue-pattern=PATTERN] [--membership=TYPE] [--errors-only]", "", readyNode,
+			func(c *call) error { return c.addReplicas(c.args[0]) }},
+		{"add_member QUEUE NAME [--membership=TYPE]", "", readyNode, func(c *call) error { return c.addReplicas(c.args[1]) }},
+		{"shrink NAME [--errors-only]", "", readyNode, nothingToMove},
+		{"delete_member QUEUE NAME", "", readyNode, nothingToMove},
 	}
+}
+
+func nothingToMove(c *call) error {
+	return c.report("Every node has every queue, so nothing needs to move")
+}
+
+// addReplicas succeeds if a node is a member, because it then has every queue.
+func (c *call) addReplicas(name string) error {
+	members, err := c.members()
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(members, func(m survey) bool { return strings.EqualFold(m.name, name) }) {
+		return errors.New("the node " + name + " is not in the cluster; see cluster_status")
+	}
+	return nothingToMove(c)
+}
+
+// join waits for the process, which must learn of the command even if a script ignores its status.
+func (c *call) join() error {
+	err := c.reach()
+	for end := time.Now().Add(launchTimeout); errors.Is(err, errDown) && time.Now().Before(end) && poll.Sleep(c.ctx, pollInterval); {
+		err = c.reach()
+	}
+	if err != nil {
+		return err
+	}
+	if rabbitconf.IsNode(c.args[0], c.node.Name) {
+		return errors.New("cannot cluster node with itself: " + c.node.Name)
+	}
+	err = c.api.Do(c.ctx, http.MethodPost, adminsocket.JoinPath, c.args[0], nil)
+	if adminapi.Status(err) == http.StatusPreconditionFailed {
+		return failure{exitUsage, err.Error()}
+	}
+	return err
 }
 
 // awaitElection gives a member of a cluster some time to become ready.
@@ -90,22 +131,8 @@ func (c *call) awaitOnlineNodes() error {
 	})
 }
 
-// forget removes a member. If a replaced node has left a member of the same name, it removes that one.
 func (c *call) forget() error {
-	members, err := c.members()
-	if err != nil {
-		return err
-	}
-	name, id := c.args[0], ""
-	for _, m := range members {
-		if strings.EqualFold(m.name, name) && (id == "" || !m.running()) {
-			id = m.node.text("node_id")
-		}
-	}
-	if id == "" {
-		return errors.New("the node " + name + " is not in the cluster; see cluster_status")
-	}
-	err = c.api.Do(c.ctx, http.MethodDelete, "/v1/cluster/members/"+url.PathEscape(id), nil, nil)
+	err := c.api.Do(c.ctx, http.MethodPost, adminsocket.ForgetPath, c.args[0], nil)
 	if adminapi.Status(err) == http.StatusConflict {
 		return errors.New(strings.Replace(err.Error(), ", or add ?force=true", "", 1))
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/internal/host/adminsocket"
+	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
 )
 
@@ -33,7 +34,21 @@ func (c *call) startApp() error {
 	if err := c.post(adminsocket.StartAppPath); err != nil {
 		return err
 	}
-	return c.await()
+	for {
+		if err := c.reach(); err != nil || c.node.NotReady == "" {
+			return err
+		} else if !c.node.Clustered {
+			return c.await()
+		}
+		// A script that starts the nodes in turn would otherwise never reach the others.
+		if reason := MissingPeers(c.ctx, c.site); reason != "" {
+			c.announce("The Warren node {node} is waiting for other nodes to start: " + reason)
+			return nil
+		}
+		if !poll.Sleep(c.ctx, retryInterval) {
+			return failure{exitTimeout, c.notReady().Error()}
+		}
+	}
 }
 
 func (c *call) reset() error {

@@ -3,7 +3,7 @@ package rabbitctl
 import (
 	"context"
 	"fmt"
-	"net"
+	"net/http"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/host/adminsocket"
@@ -11,10 +11,10 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
-// stopDelay is the time that another node needs to drain and stop after its guard has passed.
+// stopDelay lets the guards of nodes that are stopped together see each other.
 const stopDelay = 5 * time.Second
 
-// awaitQuorumPlusOne waits until the majority no longer needs this node. Fewer than three voters never
+// awaitQuorumPlusOne waits until the majority no longer needs this node. Fewer than three members never
 // have one to spare, so it does not wait for them.
 func (c *call) awaitQuorumPlusOne() error {
 	return c.retry(func() error {
@@ -25,7 +25,7 @@ func (c *call) awaitQuorumPlusOne() error {
 			return c.checkQuorum()
 		case state == nil:
 			return c.notReady()
-		case state.Voters < 3:
+		case max(state.Members, state.Voters) < 3:
 			return c.passed("Node {node} has fewer than two other voters, so waiting cannot keep a majority")
 		}
 		return c.guardStop()
@@ -34,22 +34,15 @@ func (c *call) awaitQuorumPlusOne() error {
 
 // guardStop runs the guard of warren cluster prepare-stop.
 func (c *call) guardStop() error {
-	var last native.ClusterStatus
-	status := func(ctx context.Context) (s native.ClusterStatus, err error) {
-		if err = c.api.Get(ctx, adminsocket.ClusterPath, &s); err == nil {
-			last = s
-		}
-		return s, err
-	}
-	if _, err := status(c.ctx); err != nil {
-		return err
-	}
-	defer c.announceStop(last)()
 	reason := "the other nodes may be stopping"
 	deadline, _ := c.ctx.Deadline()
-	err := stopguard.Guard{Status: status, Delay: min(stopDelay, time.Until(deadline)/2), MaxWait: time.Until(deadline),
-		IsStopping: func(ctx context.Context, m native.MemberStatus) bool {
-			return stopguard.Probe(ctx, stopguard.Address(m, stopguard.DefaultPort))
+	err := stopguard.Guard{Port: stopguard.DefaultPort, Delay: min(stopDelay, time.Until(deadline)/2), MaxWait: time.Until(deadline),
+		Status: func(ctx context.Context) (s native.ClusterStatus, err error) {
+			err = c.api.Get(ctx, adminsocket.ClusterPath, &s)
+			return s, err
+		},
+		Announce: func(ctx context.Context, state string) error {
+			return c.api.Do(ctx, http.MethodPut, stopguard.AnnouncePath(state), nil, nil)
 		},
 		Report: func(next string) {
 			if c.ctx.Err() == nil {
@@ -63,23 +56,6 @@ func (c *call) guardStop() error {
 		return failure{exitTimeout, "the operation timed out: " + reason}
 	case err != nil:
 		return failure{exitUnavailable, err.Error()}
-	case last.Leader == "":
-		return failure{exitUnavailable, "the cluster has no leader, so there is no majority to keep"}
 	}
 	return c.passed("Node {node} can stop")
-}
-
-// announceStop tells the guards of the other nodes about this one until stop is called.
-func (c *call) announceStop(status native.ClusterStatus) (stop func()) {
-	for _, m := range status.Members {
-		if m.ID != status.NodeID {
-			continue
-		}
-		listener, err := net.Listen("tcp", stopguard.Address(m, stopguard.DefaultPort))
-		if err == nil {
-			return stopguard.Announce(listener)
-		}
-		fmt.Fprintln(c.Err, "Warning: other nodes cannot see that this one is about to stop:", err)
-	}
-	return func() {}
 }

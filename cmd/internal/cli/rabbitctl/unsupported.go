@@ -1,12 +1,9 @@
 package rabbitctl
 
 import (
-	"cmp"
 	"path"
 	"slices"
 	"strings"
-
-	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
 )
 
 // alternatives has the patterns of RabbitMQ's other commands, and what to do instead.
@@ -16,7 +13,6 @@ var alternatives = [][2]string{
 	{"force_boot", "start a majority of the nodes; if they are lost, use warren recover"},
 	{"*cluster* *peers", "list the nodes in rabbitmq.conf, and use cluster_status and forget_cluster_node"},
 	{"suspend_listeners resume_listeners", "use rabbitmq-upgrade drain and revive"},
-	{"grow shrink *_member", "every node has every queue; remove the command"},
 	{"environment os_env", "warren convert-config prints the settings"},
 	{"rotate_logs log_*", "Warren logs to standard output; use the logs of the container or of the service"},
 	{"*shovel*", "use shovel_status, list_parameters and clear_parameter"},
@@ -38,17 +34,5 @@ func (c *call) unsupported() error {
 			}
 		}
 	}
-	if advice += "."; name == "join_cluster" {
-		advice = c.joinAdvice()
-	}
-	return failure{exitUsage, "Command '" + name + "' not found.\nWarren's " + program + " does not have it: " + advice}
-}
-
-// joinAdvice returns the settings that replace a script with join_cluster.
-func (c *call) joinAdvice() string {
-	site, _ := rabbitconf.Locate(c.Variables) // the name has a default
-	return "remove the script, give all nodes the same Erlang cookie, and list all of them in each rabbitmq.conf:\n" +
-		"cluster_formation.classic_config.nodes.1 = " + cmp.Or(c.arg(0), "rabbit@HOST") + "\n" +
-		"cluster_formation.classic_config.nodes.2 = " + site.NodeName() + "\n" +
-		"cluster_formation.classic_config.nodes.3 = rabbit@THIRD-HOST"
+	return failure{exitUsage, "Command '" + name + "' not found.\nWarren's " + program + " does not have it: " + advice + "."}
 }

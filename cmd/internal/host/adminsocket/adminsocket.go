@@ -34,7 +34,9 @@ const (
 	// These take a POST, and answer when they have taken effect.
 	StopAppPath  = "/app/stop"  // closes the ports and the data directory; the process and the socket remain
 	StartAppPath = "/app/start" // reads the settings, and opens them again
-	ResetPath    = "/app/reset" // deletes the data, between those two
+	ResetPath    = "/app/reset" // leaves the cluster and deletes the data, between those two
+	JoinPath     = "/app/join"  // takes a node's name, and answers 412 if the settings do not list it
+	ForgetPath   = "/forget"    // takes a member's name, and removes it
 	DrainPath    = "/drain"     // closes the messaging ports and their connections, and hands over leadership
 	RevivePath   = "/revive"    // opens those ports again
 	AlarmPath    = "/alarm"     // takes an Alarm, and returns warnings
@@ -67,10 +69,10 @@ type Node struct {
 
 // NodeState is what a node knows without a leader.
 type NodeState struct {
-	ID, ClusterName                     string
-	Formed                              bool // it belongs to a cluster
-	HasLeader                           bool
-	Voters, Connections, Queues, Vhosts int
+	ID, ClusterName                              string
+	Formed                                       bool // it belongs to a cluster
+	HasLeader                                    bool
+	Members, Voters, Connections, Queues, Vhosts int
 }
 
 // Dir returns the private directory of the socket.

@@ -78,7 +78,6 @@ var bitnamiVariables = [][2]string{
 	{"MANAGEMENT_ALLOW_WEB_ACCESS", "does not restrict logins from other hosts; set loopback_users in rabbitmq.conf"},
 	{"ENABLE_LDAP", "admits no user of the directory; set auth_backends and auth_ldap in rabbitmq.conf"},
 	{"NODE_NAME", "does not name the node; set RABBITMQ_NODENAME"},
-	{"CLUSTER_NODE_NAME", "joins no cluster; " + listNodes},
 }
 
 func (c *Config) noteBitnami() {

@@ -103,8 +103,42 @@ func (c *Cluster) Peers() (addresses []string) {
 	return addresses
 }
 
+// Lists reports whether a node is on the list, whatever the domain of its host. c may be nil.
+func (c *Cluster) Lists(name NodeName) bool {
+	return c != nil && slices.ContainsFunc(c.Nodes, func(n NodeName) bool { return n.ID() == name.ID() })
+}
+
+// JoinAdvice returns the settings with which a node would form a cluster with another.
+func JoinAdvice(self, other string) string {
+	return "give all nodes the same RABBITMQ_ERLANG_COOKIE, and list all of them in each rabbitmq.conf:\n" +
+		"cluster_formation.classic_config.nodes.1 = " + other + "\n" +
+		"cluster_formation.classic_config.nodes.2 = " + self + "\n" +
+		"cluster_formation.classic_config.nodes.3 = rabbit@THIRD-HOST"
+}
+
+// joinVariable keeps a new node from starting a cluster of its own if Bitnami's variable tells it to join
+// another node.
+func (t *translator) joinVariable() {
+	e := entry{where: variablePrefix + "CLUSTER_NODE_NAME", value: t.site.variable("CLUSTER_NODE_NAME")}
+	if file := t.site.variable("CLUSTER_NODE_NAME_FILE"); file != "" {
+		text, _ := readText(file) // the node should join, whatever the name
+		e.where, e.value = e.where+"_FILE", cmp.Or(strings.TrimSpace(text), "rabbit@HOST")
+	}
+	self := cmp.Or(t.site.variable("NODE_NAME"), t.site.NodeName())
+	if e.value == "" || IsNode(e.value, self) || t.Cluster.Lists(NodeName(e.value)) || t.target != RabbitMQServer {
+		return
+	}
+	reason := "joins no cluster; name each node in RABBITMQ_NODENAME, " + JoinAdvice(self, e.value)
+	if holdsWarren(t.site.DataDir()) {
+		t.note(e, reason)
+	} else {
+		t.refuse(e, reason)
+	}
+}
+
 // cluster translates the list of nodes.
 func (t *translator) cluster() {
+	defer t.joinVariable()
 	backend, nodes := t.entries[backendKey], t.all(nodesKeys)
 	switch name := strings.ToLower(t.text(backendKey, "classic")); {
 	case matches(k8sBackends, name) && t.target == RabbitMQServer:

@@ -1,0 +1,49 @@
+package members
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/protocol/native"
+)
+
+// stopLease is how long an announcement holds. A guard repeats it while it waits, so that a killed
+// guard does not block the others.
+const stopLease = 10 * time.Second
+
+// Stop holds what this node's stop guard has announced. The zero value has no announcement.
+type Stop struct {
+	mu        sync.Mutex
+	announced string
+	at        time.Time
+}
+
+// Announce records native.StopWaiting, native.StopImminent or native.StopNone.
+func (s *Stop) Announce(state string) error {
+	if state != native.StopWaiting && state != native.StopImminent && state != native.StopNone {
+		return fmt.Errorf("the state must be waiting, imminent or none, not %.40q", state)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.announced, s.at = state, time.Now()
+	return nil
+}
+
+// Withdraw forgets the announcement.
+func (s *Stop) Withdraw() { _ = s.Announce(native.StopNone) }
+
+// State returns the node's value of native.MemberStatus.Stop.
+func (s *Stop) State(drained bool) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.announced != native.StopNone && time.Since(s.at) < stopLease:
+		return s.announced
+	case drained:
+		return native.StopDrained
+	case s.announced == native.StopImminent:
+		return native.StopAllowed
+	}
+	return native.StopNone
+}
