@@ -42,7 +42,7 @@ func (a *Attempt) fields(password string) []string {
 }
 
 func validName(name string) bool {
-	return name != "" && len(name) <= maxNameBytes && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
+	return len(name) <= maxNameBytes && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
 }
 
 // Remembers reports whether Login would probably make no request.
@@ -54,7 +54,7 @@ func (c *Client) Remembers(a Attempt) bool {
 // Login checks a password, and returns the user's tags, separated by spaces.
 func (c *Client) Login(ctx context.Context, a Attempt) (tags string, err error) {
 	if !validName(a.Name) || len(a.Password) > maxPasswordBytes {
-		return "", fmt.Errorf("%w: the name is empty, too long or has a control character, or the password is too long", ErrDenied)
+		return "", fmt.Errorf("%w: the name is too long or has a control character, or the password is too long", ErrDenied)
 	}
 	fields := a.fields(a.Password)
 	r := &request{subject: aboutUser, key: c.cache.keyOf(nil, aboutUser, fields), user: a.Name, password: a.Password,
@@ -105,11 +105,7 @@ func (c *Client) Check(ctx context.Context) error {
 		limited, cancel := context.WithTimeout(ctx, c.config.Timeout)
 		status, body, err := e.send(limited, encodeForm(fields))
 		cancel()
-		switch {
-		case err != nil:
-		case status == http.StatusNotFound || status == http.StatusMethodNotAllowed:
-			err = fmt.Errorf("status %d denies every question; check the URL and --auth-http-method", status)
-		case subject(s) == aboutUser || status < http.StatusInternalServerError:
+		if err == nil && (subject(s) == aboutUser || status < http.StatusInternalServerError) {
 			_, err = parseAnswer(status, body, strings.Clone)
 		}
 		if err != nil {

@@ -18,6 +18,7 @@ import (
 const (
 	maxAnswerBytes = 4 << 10
 	maxReasonBytes = 256
+	maxRedirects   = 3
 )
 
 // ErrDenied means that the service has refused, or that the question was too long or invalid to ask.
@@ -49,36 +50,79 @@ func encodeForm(fields []string) string {
 	return form.String()
 }
 
-// send makes one request. It uses the transport directly, which follows no redirect and does not add
-// the URL to errors.
+// send asks one question, and follows the redirects that repeat it.
 func (e *endpoint) send(ctx context.Context, form string) (status int, body string, err error) {
-	method, target, content := http.MethodPost, *e.url, io.Reader(strings.NewReader(form))
+	target := new(*e.url)
+	if e.get {
+		target.RawQuery = strings.TrimPrefix(target.RawQuery+"&"+form, "&")
+	}
+	for redirects := 0; ; redirects++ {
+		response, body, err := e.roundTrip(ctx, target, form)
+		switch {
+		case err != nil:
+			return 0, "", err
+		case !e.isRedirect(response.StatusCode):
+			return response.StatusCode, body, nil
+		case redirects == maxRedirects:
+			return 0, "", fmt.Errorf("it redirects more than %d times", maxRedirects)
+		}
+		if target, err = follow(target, response.Header.Get("Location")); err != nil {
+			return 0, "", err
+		}
+	}
+}
+
+// isRedirect reports whether a status asks for the same request at another URL. After 301 and 302, HTTP
+// lets a client replace POST with GET.
+func (e *endpoint) isRedirect(status int) bool {
+	return status == http.StatusTemporaryRedirect || status == http.StatusPermanentRedirect ||
+		e.get && (status == http.StatusMovedPermanently || status == http.StatusFound)
+}
+
+// follow returns the target of a redirect, if it may receive passwords. Its errors do not quote the
+// location, which may repeat the request.
+func follow(from *url.URL, location string) (*url.URL, error) {
+	switch to, err := from.Parse(location); {
+	case err != nil || location == "" || to.Scheme != "http" && to.Scheme != "https":
+		return nil, errors.New("it redirects to an invalid URL")
+	case !strings.EqualFold(to.Hostname(), from.Hostname()):
+		return nil, errors.New("it redirects to another host; put that host into the URL")
+	case from.Scheme == "https" && to.Scheme == "http":
+		return nil, errors.New("it redirects from HTTPS to HTTP; put its final address into the URL")
+	default:
+		return to, nil
+	}
+}
+
+// roundTrip makes one request, and reads and closes the response's body. It uses the transport directly,
+// which does not add the URL to errors.
+func (e *endpoint) roundTrip(ctx context.Context, target *url.URL, form string) (_ *http.Response, body string, _ error) {
+	method, content := http.MethodPost, io.Reader(strings.NewReader(form))
 	if e.get {
 		method, content = http.MethodGet, nil
-		target.RawQuery = strings.TrimPrefix(target.RawQuery+"&"+form, "&")
 	}
 	r, err := http.NewRequestWithContext(ctx, method, target.String(), content)
 	if err != nil {
-		return 0, "", errors.New("the URL is invalid")
+		return nil, "", errors.New("the URL is invalid")
 	}
 	if !e.get {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		r.Header["Idempotency-Key"] = nil // not sent; repeats a request on a connection that was closed as idle
 	}
-	if user := target.User; user != nil {
+	if user := e.url.User; user != nil {
 		password, _ := user.Password()
 		r.SetBasicAuth(user.Username(), password)
 	}
 	response, err := e.transport.RoundTrip(r)
 	if err != nil {
-		return 0, "", withoutResponse(err)
+		return nil, "", withoutResponse(err)
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes+1))
 	if err != nil {
-		return 0, "", withoutResponse(err)
+		return nil, "", withoutResponse(err)
 	}
-	return response.StatusCode, string(text), nil
+	return response, string(text), nil
 }
 
 // withoutResponse replaces an error that may quote the response, which can repeat the request.
@@ -101,6 +145,8 @@ func withoutResponse(err error) error {
 // parseAnswer returns the decision in a response. redact removes secrets from a reason.
 func parseAnswer(status int, body string, redact func(string) string) (answer, error) {
 	switch {
+	case status == http.StatusNotFound || status == http.StatusMethodNotAllowed: // also from a proxy without a backend
+		return answer{}, fmt.Errorf("the response has status %d; check the URL and --auth-http-method", status)
 	case status/100 == 4 && status != http.StatusRequestTimeout && status != http.StatusTooManyRequests:
 		return answer{denial: fmt.Errorf("%w with status %d", ErrDenied, status)}, nil
 	case status != http.StatusOK && status != http.StatusCreated:

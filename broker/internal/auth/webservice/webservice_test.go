@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -79,6 +80,22 @@ func TestURLsAreCheckedWithoutQuotingThem(t *testing.T) {
 		problems := withURL(url).Problems()
 		if got := fmt.Sprint(problems); (problems == nil) != (want == "") || !strings.Contains(got, want) || strings.Contains(got, "secret") {
 			t.Errorf("%q: got %s, want %q", url, got, want)
+		}
+	}
+}
+
+func TestRedirectsKeepPasswordsOnTheirHostAndEncrypted(t *testing.T) {
+	for _, c := range []struct{ from, location, want string }{
+		{"http://auth/user", "https://AUTH:8443/user", "https://AUTH:8443/user"},
+		{"https://auth/user", "user/", "https://auth/user/"},
+		{"https://auth/user", "http://auth/user", "from HTTPS to HTTP"},
+		{"https://auth/user", "//auth@other/user", "another host"},
+		{"https://auth/user", "ftp://auth/user", "invalid URL"},
+		{"https://auth/user", "", "invalid URL"},
+	} {
+		from, _ := url.Parse(c.from)
+		if got := fmt.Sprint(follow(from, c.location)); !strings.Contains(got, c.want) {
+			t.Errorf("from %s to %q: got %s, want %s", c.from, c.location, got, c.want)
 		}
 	}
 }

@@ -57,6 +57,8 @@ func TestAnswersOfTheService(t *testing.T) {
 		"echoed reason":  {text(200, "deny "+secret+url.QueryEscape(secret)+" at "+webtest.ServiceSecret+"/user"), "deny"},
 		"status 403":     {text(403, "allow"), "deny"},
 		"status 422":     {text(422, ""), "deny"},
+		"status 404":     {text(404, "deny"), "unavailable"},
+		"status 405":     {text(405, "deny"), "unavailable"},
 		"status 408":     {text(408, "deny"), "unavailable"},
 		"status 429":     {text(429, "allow"), "unavailable"},
 		"status 500":     {text(500, "allow"), "unavailable"},
@@ -207,10 +209,52 @@ func TestCheckNamesTheFailingURL(t *testing.T) {
 		service.Respond(func(w http.ResponseWriter, q webtest.Question) {
 			w.WriteHeader(map[string]int{"user": 403, "vhost": 404, "resource": 500, "topic": 200}[q.About])
 		})
-		want := "--auth-http-vhost-url at service:80: status 404 denies every question; check the URL and --auth-http-method\n" +
+		want := "--auth-http-vhost-url at service:80: the response has status 404; check the URL and --auth-http-method\n" +
 			"--auth-http-topic-url at service:80: the response begins with neither allow nor deny"
 		if got := fmt.Sprint(client.Check(t.Context())); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})
+}
+
+func TestRedirectsOfTheService(t *testing.T) {
+	for name, c := range map[string]struct {
+		status, hops int
+		to           string
+		get, post    string
+	}{
+		"status 301":   {301, 1, "", "allow", "unavailable"},
+		"status 302":   {302, 1, "", "allow", "unavailable"},
+		"status 307":   {307, 1, "", "allow", "allow"},
+		"status 308":   {308, 1, "http://service", "allow", "allow"},
+		"three":        {307, 3, "", "allow", "allow"},
+		"four":         {307, 4, "", "unavailable", "unavailable"},
+		"another host": {307, 1, "http://other", "unavailable", "unavailable"},
+	} {
+		for get, want := range map[bool]string{true: c.get, false: c.post} {
+			synctest.Test(t, func(t *testing.T) {
+				service, hops := webtest.NewAuthService(t, webservice.Config{Get: get}, nil), 0
+				service.Respond(func(w http.ResponseWriter, q webtest.Question) {
+					if hops == c.hops {
+						_, _ = io.WriteString(w, decideByName(q))
+						return
+					}
+					hops++
+					target := c.to + "/" + webtest.ServiceSecret + "/user/"
+					if get {
+						target += "?" + q.Encode()
+					}
+					w.Header().Set("Location", target)
+					w.WriteHeader(c.status)
+				})
+				_, err := webLogin(t, service.Client(), "ann", password)
+				if got := describe("", err); got != want {
+					t.Errorf("%s with get=%v: got %q (%v), want %q", name, get, got, err, want)
+				}
+				if text := fmt.Sprint(err); strings.Contains(text, password) || strings.Contains(text, webtest.ServiceSecret) {
+					t.Errorf("%s: the error %q reveals a secret", name, err)
+				}
+			})
+		}
+	}
 }

@@ -77,7 +77,7 @@ func (s *webSite) trySTOMP(user, password string) string {
 }
 
 // channel opens a channel with confirms on a new connection.
-func (s *webSite) channel(user, password string) *amqp.Channel {
+func (s *site) channel(user, password string) *amqp.Channel {
 	s.t.Helper()
 	conn, err := s.dialAMQP(user, password)
 	must(s.t, err)
@@ -111,7 +111,12 @@ func (s *webSite) expectQuestions(want ...string) {
 	}
 }
 
-func (s *webSite) dialNative(user string) (*client.Connection, *client.Channel) {
+func (s *site) dialNative(user string) (*client.Connection, *client.Channel) {
+	s.t.Helper()
+	return s.dialNativeWith(user, password)
+}
+
+func (s *site) dialNativeWith(user, password string) (*client.Connection, *client.Channel) {
 	s.t.Helper()
 	var addresses []string
 	for _, n := range s.Nodes {
@@ -347,5 +352,18 @@ func TestNodeWithoutTheSettingsAdmitsNoServiceUser(t *testing.T) {
 		s.follower.Restart()
 		s.Leader()
 		expectText(t, "login", s.tryAMQPGo("ann", password), "(320)")
+	})
+}
+
+func TestServiceIsAskedAboutAnEmptyName(t *testing.T) {
+	withWebSite(t, cached, func(t *testing.T, s *webSite) {
+		expectText(t, "wrong password", s.tryAMQPGo("", "wrong"), "(403)")
+		s.expectQuestions("user?password=wrong&username=")
+		expectText(t, "native login", s.tryNative("", password), "<nil>")
+		ch := s.channel("", password)
+		expectText(t, "allowed publish", publish(ch, "amq.topic", "k", amqp.Publishing{}), "confirmed")
+		expectText(t, "denied publish", publish(ch, "amq.topic", "denied", amqp.Publishing{}), "(403)")
+		s.web.Login("", password).Expect("PUT", "/api/parameters/shovel/%2F/s",
+			`{"value":{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}}`, 401, "needs a user and a password")
 	})
 }
