@@ -51,11 +51,12 @@ func (l *leadership) accessChanged(users []string) {
 	}
 }
 
-// forgetAnswers makes every node ask the web service about a user again. A client whose connection an
+// forgetAnswers makes every node ask the provider of a user's logins again. A client whose connection an
 // operator closes would otherwise return with the rights that it has just lost.
 func (l *leadership) forgetAnswers(user string) {
-	if service := auth.Service(l.control.users); service != nil {
-		service.Forget(user)
+	if l.control.open != nil {
+		auth.Service(l.control.users).Forget(user)
+		l.control.open.Forget(user)
 		l.links.broadcast(&link.Event{Kind: link.Forget, Reason: user})
 	}
 }
@@ -108,13 +109,17 @@ func (s *Session) checkExpiry() {
 
 // UpdateSecret replaces the session's token with another one for the same user, whose permissions
 // and expiry then apply. It fails with NotAllowed if that token is refused. It does nothing for a
-// session that did not log in with a token.
+// session that did not log in with a token, nor for an AMQP session whose new token cannot be checked
+// now.
 func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
 	if !auth.HasToken(s.permit.Identity()) {
 		return nil
 	}
 	id, failure := s.control.authenticate(ctx, auth.Login{Method: auth.ByToken, User: s.Client.User, Secret: secret,
-		Peer: s.Client.Peer, Protocol: s.Client.Protocol})
+		Peer: s.Client.Peer, Protocol: s.Client.Protocol, Session: auth.SessionOf(s.permit.Identity())})
+	if failure != nil && failure.Outcome == auth.Unavailable && s.Client.protocol().ClosesOnRenewalError() {
+		return nil // the present token is still valid
+	}
 	if failure != nil {
 		return errorf(fsm.NotAllowed, "NOT_ALLOWED - New secret was refused: %v", failure)
 	}
@@ -124,7 +129,9 @@ func (s *Session) UpdateSecret(ctx context.Context, secret string) error {
 		s.control.audit.Refusal(s.permit.Actor, err)
 		return err
 	}
+	s.control.open.Drop(s.permit.Identity())
 	s.permit.Renew(id)
+	s.keepLogin()
 	s.refreshAccess(time.Time{})
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 type accessControl struct {
 	users       *auth.Directory
 	logins      *auth.Authenticator
+	open        *auth.OpenLogins // nil without a provider of logins
 	audit       *auth.Audit
 	totals      *census.Totals
 	node        Node               // nil before Broker.Attach

@@ -62,6 +62,7 @@ func (k *memberLink) open(lane uint64, r *link.Request) {
 	defer a.handling.Unlock()
 	err := id.UnmarshalBinary(r.Identity)
 	if err == nil {
+		a.shareDecisions(id, nil)
 		err = k.leadership.admit(a.newSession(r.Client), id, r.Name, clientSession)
 	}
 	if err != nil {

@@ -216,6 +216,9 @@ func New(c Config) *Broker {
 	b.control = accessControl{users: users, audit: audit, logins: auth.NewAuthenticator(users, c.Tokens, b.catchUp, audit),
 		totals: &b.stats.totals, reportLogin: b.reportLogin,
 		settings: settings, statusLogin: c.StatusLogin, stopRevokedShovels: c.StopRevokedShovels}
+	if providers, _ := c.Tokens.(auth.Providers); providers.Open != nil {
+		b.control.open, providers.Open.Announce = providers.Open, b.announceLogin
+	}
 	b.flow = flow.New(c.Logger, flow.Watermarks(c.Watermarks), func() bool { return b.current.Load() != nil })
 	if c.Watermarks.Budget > 0 {
 		b.outgoing.Large = largebody.NewDeliveryPool(b.flow)

@@ -51,6 +51,7 @@ func (l *leadership) addClient(s *Session, id fsm.Session, digest clientsession.
 		Unacked: func() map[uint64]bool { return unackedQueues(s.listChannels()) }}
 	r := &clientRecord{clientsession.NewRecord(env, id, digest), make(chan struct{})}
 	s.record.Store(r)
+	s.keepLogin() // the end of the client's previous session has dropped it
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.clients.byDigest[digest], l.clients.byOwner[id] = s, s
@@ -62,6 +63,9 @@ func (l *leadership) removeClient(s *Session) {
 	if r := s.record.Load(); r != nil {
 		if l.clients.byDigest[r.Digest] == s {
 			delete(l.clients.byDigest, r.Digest)
+			if !l.closed { // otherwise the client returns to the next leader
+				l.control.open.Drop(s.permit.Identity())
+			}
 		}
 		delete(l.clients.byOwner, r.ID)
 		close(r.closed)

@@ -259,6 +259,7 @@ func (k *memberLink) serve(ended <-chan struct{}) {
 		k.holder.Event(0, &link.Event{Kind: link.Alarm, Reason: reason, Short: l.flow.Low().String()})
 		if !ready {
 			k.holder.Event(0, &link.Event{Kind: link.Ready, Number: l.links.version.Load()})
+			l.control.open.CopyTo(k.sendLogin)
 		}
 		select {
 		case <-changed:

@@ -64,6 +64,7 @@ func (l *leadership) releaseIdle(sessions []*Session) {
 		d.ReleaseIfIdle()
 	}
 	for _, s := range sessions {
+		s.keepLogin()
 		if r := s.record.Load(); r != nil {
 			r.Trim()
 		}

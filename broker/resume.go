@@ -194,6 +194,7 @@ func (a *attachment) readmit(state *link.SessionState, recorded bool) (reason st
 	if err := id.UnmarshalBinary(state.Identity); err != nil {
 		return err.Error()
 	}
+	a.shareDecisions(id, state.Decisions)
 	if err := s.leadership.readmit(s, id); err != nil {
 		return err.Error()
 	}

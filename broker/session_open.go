@@ -56,6 +56,7 @@ func (b *Broker) open(id *auth.Identity, client Client, vhost string, r Receiver
 	if err := l.admit(s, id, vhost, kind); err != nil {
 		return nil, err
 	}
+	s.keepLogin()
 	return s, nil
 }
 

@@ -89,23 +89,25 @@ func (s *search) round() (*link, failedProbes) {
 		secret = c.session.secret
 	}
 	asked := map[string]bool{}
-	probe := func(name, addr string, hello native.Frame) {
+	probe := func(name, addr, unreachable string) {
 		if addr == "" || asked[name] || s.running[name] || len(asked) >= 2*maxServers {
 			return
 		}
 		asked[name], s.running[name] = true, true
+		first := &native.ResumingHello{RelayHello: native.RelayHello{Hello: *hello, Unreachable: unreachable},
+			Secret: c.session.secret}
 		go func() {
-			l, err := open(s.ctx, &s.o, addr, hello, secret)
+			l, err := open(s.ctx, &s.o, addr, first, secret)
 			s.answers <- probeResult{name, l, err}
 		}()
 	}
-	ask := func(addr string) { probe(addr, addr, hello) }
+	ask := func(addr string) { probe(addr, addr, "") }
 	var nextRelay <-chan time.Time
 	askRelays := func() {
 		var due []relay
 		due, nextRelay = s.relays.due()
 		for _, r := range due {
-			probe(r.String(), r.follower, &native.RelayHello{Hello: *hello, Unreachable: r.leader})
+			probe(r.String(), r.follower, r.leader)
 		}
 	}
 	for _, addr := range known {

@@ -34,7 +34,7 @@ type connection struct {
 	idle      chan struct{} // closed once the connection no longer uses its session
 
 	// Only the reader goroutine uses these fields.
-	hello     native.Hello
+	hello     native.ResumingHello
 	identity  *auth.Identity // set by the handshake, and constant afterwards
 	session   *broker.Session
 	owned     *session            // the same session; nil until it is open

@@ -1,6 +1,7 @@
 package native
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/warrenmq/warren/broker"
@@ -9,7 +10,7 @@ import (
 )
 
 // authenticate checks the login in h. If it fails, the result is the refusal to send.
-func (n *connection) authenticate(h *native.Hello) (code native.Code, text string) {
+func (n *connection) authenticate(h *native.ResumingHello) (code native.Code, text string) {
 	refused := "ACCESS_REFUSED - login was refused using authentication mechanism " + clip(h.Mechanism)
 	login := auth.Login{Method: auth.Malformed, Mechanism: clip(h.Mechanism)}
 	switch h.Mechanism {
@@ -21,6 +22,9 @@ func (n *connection) authenticate(h *native.Hello) (code native.Code, text strin
 		if user, secret, ok := plainLogin(h.Response); ok {
 			login.Method, login.User, login.Secret = auth.ByPassword, user, secret
 		}
+	}
+	if len(h.Secret) >= native.MinSecretBytes && len(h.Secret) <= native.MaxSecretBytes {
+		login.Session = fmt.Sprintf("%x %s", h.Secret, h.Vhost)
 	}
 	var err *auth.LoginError
 	switch n.identity, err = n.Login(login); {

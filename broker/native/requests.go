@@ -12,6 +12,10 @@ import (
 
 // serve handles one frame. It returns false if the connection must close.
 func (n *connection) serve(t native.Type, payload []byte) bool {
+	if !n.resumable && !n.mayPrecedeResume(t, payload) {
+		return n.refuse(t, payload, native.NoLeader, "NO_LEADER - the login cannot be checked now, so the connection "+
+			"may only resume its session")
+	}
 	g := n.guard
 	n.guard = nil
 	if t == native.TypePublish { // fast path for the most frequent frame

@@ -1,6 +1,7 @@
 package native
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/warrenmq/warren/broker"
@@ -11,6 +12,15 @@ import (
 
 func (n *connection) keyOf(secret []byte) sessionKey {
 	return sessionKey{clientsession.DigestOf(secret, n.identity, 0), n.hello.Vhost}
+}
+
+// mayPrecedeResume reports whether the client may send a frame before it has resumed a session.
+func (n *connection) mayPrecedeResume(t native.Type, payload []byte) bool {
+	if !auth.OnlyResumes(n.identity) || t == native.TypeHeartbeat || t == native.TypeChannelOpen {
+		return true
+	}
+	var f native.Resume
+	return t == native.TypeResume && native.Decode(payload, &f) == nil && bytes.Equal(f.Secret, n.hello.Secret)
 }
 
 // resume handles a resume request of a new session. It runs on the goroutine that reads frames, so

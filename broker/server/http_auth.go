@@ -80,6 +80,21 @@ func (s *Server) openHTTPAuth(c *broker.Config) error {
 	return nil
 }
 
+// shareOpenLogins gives the broker the table that the node's holder must get too. It returns nil if no
+// provider of logins is configured.
+func shareOpenLogins(c *broker.Config) *auth.OpenLogins {
+	if c.Tokens == nil {
+		return nil
+	}
+	providers, ok := c.Tokens.(auth.Providers)
+	if !ok {
+		providers.TokenVerifier = c.Tokens
+	}
+	providers.Open = new(auth.OpenLogins)
+	c.Tokens = providers
+	return providers.Open
+}
+
 func (s *Server) httpAuthProblems() []nodeinfo.Problem {
 	failing := s.service.Failing()
 	if failing == nil {

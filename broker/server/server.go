@@ -245,6 +245,7 @@ func (s *Server) open() (err error) {
 	if err = s.openHTTPAuth(&c.Broker); err != nil {
 		return err
 	}
+	logins := shareOpenLogins(&c.Broker)
 	s.broker = broker.New(c.Broker)
 	s.machine = fsm.New(fsm.Options{Observer: s.broker, OnFatal: s.stateFailed, Files: c.Cluster.Files,
 		Dir: filepath.Join(c.Cluster.DataDir, "messages"), BodyMemory: c.Memory.Bodies, Memory: c.Memory.Stored, CollectRecords: c.CollectRecords, Room: s.disk.compactionBudget, Free: s.disk.free,
@@ -269,7 +270,7 @@ func (s *Server) open() (err error) {
 		node = c.WrapNode(node, s.broker)
 	}
 	s.broker.Attach(node, s.machine)
-	s.holder = holder.New(holder.Options{Node: s.node, Logger: c.Logger, Service: s.service,
+	s.holder = holder.New(holder.Options{Node: s.node, Logger: c.Logger, Service: s.service, Logins: logins,
 		MaxInFlight: c.Broker.MaxInFlight, ReplyMemory: c.Broker.ReplyMemory})
 	s.broker.SetHolder(s.holder)
 	s.native = native.NewServer(s.broker, c.Logger)

@@ -48,6 +48,22 @@ func (h *RelayHello) fields(c *codec) {
 	c.end()
 }
 
+// ResumingHello is RelayHello with the field that newer clients append.
+type ResumingHello struct {
+	RelayHello
+	// Secret, unless empty, is that of the client's Resume. It lets an open session keep its login under
+	// the next leader while LDAP, the authentication service or the token issuer is unavailable.
+	Secret []byte
+}
+
+func (h *ResumingHello) fields(c *codec) {
+	c.begin(11)
+	h.hello(c)
+	c.string(&h.Unreachable)
+	c.bytes(&h.Secret)
+	c.end()
+}
+
 // HelloOK is the response to Hello. FrameMax and Heartbeat are the negotiated values: the lower of
 // the client's request and the broker's limit.
 type HelloOK struct {

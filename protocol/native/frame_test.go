@@ -81,6 +81,7 @@ var golden = []struct {
 	{&SeenChannelClose{ChannelClose{head}, true, []Range{{1, 2}}}, "94 07 01 c3 91 920102"},
 	{&ResumingChannelOpen{ChannelOpen{head}, []byte{9}}, "93 07 01 c40109"},
 	{&RelayHello{Hello{Head: head}, "l"}, "9a 07 01 00 a0 a0 a0 c400 00 00 a16c"},
+	{&ResumingHello{RelayHello{Hello{Head: head}, "l"}, []byte("s")}, "9b 07 01 00 a0 a0 a0 c400 00 00 a16c c40173"},
 	{&ReleasingCancel{Cancel{head, "t", false}, true}, "95 07 01 a174 c2 c3"},
 	{&SoleConsumeOK{StreamConsumeOK{ConsumeOK{Reply{Head: head}, "t"}, 2, 3}, true}, "98 07 01 00 a0 a174 02 03 c3"},
 	{&Expired{head, []Range{{1, 2}}}, "93 07 01 91 920102"},

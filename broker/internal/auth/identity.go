@@ -11,7 +11,7 @@ import (
 )
 
 // Identity is the result of a login. It is immutable, except that the login of a web service
-// collects the answers about vhosts.
+// collects its answers.
 type Identity struct {
 	Name string // "" for an anonymous client
 
@@ -23,6 +23,7 @@ type Identity struct {
 	token  *oauth.Token // of a login with a token; its permissions apply only to a tokenUser
 
 	service *webservice.User // of a serviceUser
+	session *loginSession    // nil unless OpenLogins may remember the identity; not encoded
 }
 
 // identityKind is part of the encoding, so its numbers must not change.

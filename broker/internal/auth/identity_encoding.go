@@ -77,7 +77,8 @@ func (id *Identity) UnmarshalBinary(data []byte) error {
 		if err != nil || len(login) < 3 {
 			return errMalformedIdentity
 		}
-		decoded.service = &webservice.User{Name: decoded.Name, Tags: login[0], IP: login[1], ClientID: login[2]}
+		decoded.service = &webservice.User{Name: decoded.Name, Tags: login[0], IP: login[1], ClientID: login[2],
+			Decisions: new(webservice.Decisions)}
 		for _, vhost := range login[3:] {
 			decoded.service.SetVhost(vhost, true)
 		}

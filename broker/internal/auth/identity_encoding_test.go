@@ -19,7 +19,7 @@ var encodableIdentities = []*Identity{
 }
 
 func serviceIdentity() *Identity {
-	u := &webservice.User{Name: "bot", Tags: "a b", IP: "192.0.2.1", ClientID: "c1"}
+	u := &webservice.User{Name: "bot", Tags: "a b", IP: "192.0.2.1", ClientID: "c1", Decisions: new(webservice.Decisions)}
 	u.SetVhost("/", true)
 	return &Identity{Name: u.Name, kind: serviceUser, service: u}
 }
@@ -38,7 +38,7 @@ func expectRoundTrip(t testing.TB, id *Identity) []byte {
 }
 
 func TestIdentitySurvivesEncoding(t *testing.T) {
-	if n := reflect.TypeFor[Identity]().NumField(); n != 8 {
+	if n := reflect.TypeFor[Identity]().NumField(); n != 9 {
 		t.Fatalf("Identity has %d fields: encode the new ones", n)
 	}
 	expectRoundTrip(t, &Identity{Name: "a", kind: storedUser, alias: "a@example.com"})

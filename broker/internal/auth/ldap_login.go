@@ -30,6 +30,7 @@ type Providers struct {
 	TokenVerifier
 	LDAP    *ldap.Client
 	Service *webservice.Client
+	Open    *OpenLogins // shared with the node's holder; may be nil
 }
 
 func delegatesToLDAP(user fsm.UserInfo) bool {
@@ -78,10 +79,10 @@ func (a *Authenticator) userCheck(ctx context.Context, l Login, attempt throttle
 
 // patienceOf returns how long a login waits for an answer that its client would ask for again, or 0.
 func patienceOf(l Login) time.Duration {
-	if protocols.Named(l.Protocol).RetriesSlowLogins() {
+	if l.patience == 0 && protocols.Named(l.Protocol).RetriesSlowLogins() {
 		return nativePatience
 	}
-	return 0
+	return l.patience
 }
 
 func (a *Authenticator) askLDAP(ctx context.Context, l Login, attempt throttle.Attempt) (*ldap.User, *LoginError) {
@@ -89,7 +90,7 @@ func (a *Authenticator) askLDAP(ctx context.Context, l Login, attempt throttle.A
 	defer end()
 	var throttled *LoginError
 	user, err := a.ldap.Login(ctx, ldap.Attempt{Name: l.User, Password: l.Secret, Patience: patienceOf(l),
-		Mismatch: func() { a.throttle.Failed(attempt) },
+		Mismatch: a.mismatch(l, attempt),
 		Admit: func() bool {
 			throttled = a.admit(attempt)
 			return throttled == nil
@@ -102,8 +103,7 @@ func (a *Authenticator) askLDAP(ctx context.Context, l Login, attempt throttle.A
 	case errors.Is(err, ldap.ErrRefused):
 		return nil, refuse(err.Error())
 	}
-	return nil, &LoginError{Outcome: Unavailable, reason: err.Error(),
-		Detail: "the LDAP directory is unavailable; try again later, or see the node's log"}
+	return nil, outage(err, "the LDAP directory is unavailable; try again later, or see the node's log")
 }
 
 // ldapIdentity returns the identity of a user whom LDAP has authenticated.

@@ -43,10 +43,14 @@ type Login struct {
 	UsersOutdated bool
 	// The web service is told the Vhost of an MQTT, STOMP or HTTP client, and an MQTT client's ID.
 	Vhost, ClientID string `msgpack:",omitempty"`
+	// Session, unless "", is a secret that all logins of one session share; see OpenLogins.
+	Session string `msgpack:",omitempty"`
 
 	// These fields only describe the login in events. They may be zero.
 	Local, Mechanism string
 	TLS              bool
+
+	patience time.Duration // unless zero, the longest wait for LDAP or the web service
 }
 
 // ClaimedUser returns User in a form that is safe to log: shortened, and never a token that a client
@@ -80,6 +84,7 @@ type LoginError struct {
 
 	reason    string // for the log
 	authentic bool   // the credentials are genuine, so the failure is not a guess
+	outage    bool   // LDAP, the web service or the token issuer has not decided
 }
 
 func (e *LoginError) Error() string {
@@ -93,6 +98,11 @@ func refuse(reason string) *LoginError { return &LoginError{reason: reason} }
 
 func explain(outcome Outcome, detail string) *LoginError {
 	return &LoginError{Outcome: outcome, Detail: detail, reason: detail}
+}
+
+// outage returns the error for a provider that has not decided. Only the log gets the cause.
+func outage(cause error, detail string) *LoginError {
+	return &LoginError{Outcome: Unavailable, Detail: detail, reason: cause.Error(), outage: true}
 }
 
 // TokenVerifier checks OAuth 2 tokens. *oauth.Verifier implements it.
@@ -110,6 +120,7 @@ type Authenticator struct {
 	tokens    TokenVerifier
 	ldap      *ldap.Client       // nil if LDAP is not configured
 	service   *webservice.Client // likewise for HTTP authentication
+	open      *OpenLogins        // nil without a provider
 	catchUp   func(context.Context) error
 	audit     *Audit
 	hasher    *password.Hasher
@@ -128,7 +139,7 @@ func NewAuthenticator(d *Directory, tokens TokenVerifier, catchUp func(context.C
 	}
 	d.service = providers.Service
 	return &Authenticator{directory: d, tokens: providers.TokenVerifier, ldap: providers.LDAP, service: providers.Service,
-		catchUp: catchUp, audit: audit, hasher: password.NewHasher(), throttle: throttle.New()}
+		open: providers.Open, catchUp: catchUp, audit: audit, hasher: password.NewHasher(), throttle: throttle.New()}
 }
 
 // HashPassword computes the slow hash of a new password.
@@ -157,7 +168,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, l Login) (*Identity, *
 	case l.Method == Malformed:
 		err = refuse("unsupported mechanism or malformed credentials")
 	default:
-		id, err = a.checkCredentials(ctx, l)
+		id, err = a.checkSession(ctx, l)
 	}
 	if err != nil {
 		a.audit.loginFailed(l, err)
@@ -239,8 +250,7 @@ func (a *Authenticator) checkToken(ctx context.Context, l Login) (*Identity, *Lo
 	end()
 	switch {
 	case errors.Is(err, oauth.ErrUnavailable), err != nil && ctx.Err() != nil:
-		return nil, &LoginError{Outcome: Unavailable, reason: err.Error(),
-			Detail: "this node cannot fetch the token issuer's keys"}
+		return nil, outage(err, "this node cannot fetch the token issuer's keys")
 	case err != nil:
 		failure := explain(Refused, err.Error())
 		if r, ok := errors.AsType[*oauth.Refusal](err); ok {

@@ -40,7 +40,7 @@ func (a *Authenticator) askService(ctx context.Context, l Login, attempt throttl
 		return nil, refuse("the client sent no password")
 	}
 	question := webservice.Attempt{Name: strings.Clone(l.User), Password: strings.Clone(l.Secret), Vhost: l.Vhost,
-		ClientID: l.ClientID, Patience: patienceOf(l), Mismatch: func() { a.throttle.Failed(attempt) },
+		ClientID: l.ClientID, Patience: patienceOf(l), Mismatch: a.mismatch(l, attempt),
 		Admit: func() bool { return a.admit(attempt) == nil }}
 	// A node that lags may not know a stored user yet.
 	if !a.service.Remembers(question) && errors.Is(a.catchUp(ctx), ErrOutdated) {
@@ -62,9 +62,10 @@ func (a *Authenticator) askService(ctx context.Context, l Login, attempt throttl
 	case errors.Is(err, webservice.ErrNotAdmitted):
 		return nil, throttled(throttleDelay)
 	case err != nil:
-		return nil, &LoginError{Outcome: Unavailable, reason: err.Error(), Detail: ServiceUnavailable}
+		return nil, outage(err, ServiceUnavailable)
 	}
-	user := &webservice.User{Name: question.Name, Tags: tags, IP: "unknown", ClientID: strings.Clone(l.ClientID)}
+	user := &webservice.User{Name: question.Name, Tags: tags, IP: "unknown", ClientID: strings.Clone(l.ClientID),
+		Decisions: new(webservice.Decisions)}
 	if at, err := netip.ParseAddrPort(l.Peer); err == nil {
 		user.IP = at.Addr().Unmap().WithZone("").String()
 	}
@@ -89,6 +90,14 @@ func (d *Directory) resolveServiceUser(id *Identity) (*Principal, error) {
 
 // ServiceUser returns the login that the web service has accepted, or nil for any other identity.
 func ServiceUser(id *Identity) *webservice.User { return id.service }
+
+// DecisionsOf returns the answers that a user of the web service has received, or nil for any other.
+func DecisionsOf(id *Identity) *webservice.Decisions {
+	if id.service == nil {
+		return nil
+	}
+	return id.service.Decisions
+}
 
 // ServiceOf returns the service that decides a principal's permissions, and its user there. Both are
 // nil for any other principal.

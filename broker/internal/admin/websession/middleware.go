@@ -1,11 +1,14 @@
 package websession
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
 	"github.com/warrenmq/warren/broker/internal/socket/netio"
 )
 
@@ -53,6 +56,7 @@ func withCredentials(r *http.Request, token string) *http.Request {
 	}
 	if credentials := unseal(token, key.Value, time.Now()); isHeaderValue(credentials) {
 		r.Header.Set("Authorization", credentials)
+		r.Header.Set(httpauth.SessionHeader, fmt.Sprintf("%x", sha256.Sum256([]byte(token))))
 	}
 	return r
 }

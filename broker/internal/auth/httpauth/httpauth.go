@@ -15,6 +15,10 @@ import (
 // loginFailed is RabbitMQ's reason for missing or wrong credentials.
 const loginFailed = "Login failed"
 
+// SessionHeader has the auth.Login.Session of a request from the console. A client that sets it gains
+// only what a login at the console would give.
+const SessionHeader = "Warren-Session-Id"
+
 // Authenticator checks logins. *broker.Broker implements it.
 type Authenticator interface {
 	Authenticate(ctx context.Context, l auth.Login) (*auth.Identity, *auth.LoginError)
@@ -83,7 +87,7 @@ func LoginFor(a Authenticator, r *http.Request, vhost string) (*auth.Identity, *
 		return nil, Unauthorized(loginFailed +
 			": the Authorization header must hold Basic credentials or a Bearer token")
 	}
-	l.Vhost = vhost
+	l.Vhost, l.Session = vhost, r.Header.Get(SessionHeader)
 	return authenticate(a, r, l)
 }
 

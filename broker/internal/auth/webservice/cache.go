@@ -63,6 +63,7 @@ func (c *cache) keyOf(buffer []byte, s subject, fields []string) []byte {
 	return append(append(buffer[:0], hashedKey), mac.Sum(nil)...)
 }
 
+// get also returns an answer that is no longer valid, unless it has been evicted.
 func (c *cache) get(key []byte) (a answer, ok bool) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()

@@ -28,6 +28,13 @@ const (
 	// outageTime is how long a failure is reported if no further request confirms or ends it.
 	outageTime  = 5 * time.Minute
 	idleTimeout = time.Minute
+
+	// repeatPatience is how long a connection waits for a new answer if it has an earlier one.
+	repeatPatience = time.Second
+	// retryInterval is how long after a failure such a question is not asked again.
+	retryInterval = time.Second
+	// maxUnawaited is the number of pending requests from which none starts that no caller would await.
+	maxUnawaited = 4096
 )
 
 var (
@@ -69,11 +76,15 @@ type request struct {
 	key      []byte
 	user     string
 	form     string
+	question digest // zero for a login
 	password string
 	shared   bool
+	repeated bool         // the caller has an earlier answer, and so accepts a recent failure
 	admit    func() bool  // may be nil; see Attempt.Admit
 	keep     func(answer) // caches the answer
 
+	began     time.Time
+	failed    bool          // the request only delays the next one; guarded by the Client's mu
 	abandoned atomic.Bool   // a caller has given up
 	done      chan struct{} // closed once answer and err are set
 	answer    answer
@@ -141,20 +152,25 @@ func (c *Client) Failures() uint64 {
 // Failing returns the subjects whose last request got no decision, if that was recent. c may be nil.
 func (c *Client) Failing() (names []string) {
 	for s := subject(0); c != nil && s < subjects; s++ {
-		if at := c.endpoints[s].failed.Load(); at != nil && time.Since(*at) < outageTime {
+		if c.endpoints[s].failedWithin(outageTime) {
 			names = append(names, s.String())
 		}
 	}
 	return names
 }
 
+// FailsLogins reports whether Failing includes logins. c may be nil.
+func (c *Client) FailsLogins() bool {
+	return c != nil && c.endpoints[aboutUser].failedWithin(outageTime)
+}
+
 // start starts a request, or returns an equal one that is in flight or has just been answered.
 func (c *Client) start(r *request) (*request, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r.done = make(chan struct{})
+	r.began, r.done = time.Now(), make(chan struct{})
 	if r.shared {
-		if other := c.pending[string(r.key)]; other != nil {
+		if other := c.pending[string(r.key)]; other != nil && (!other.failed || r.repeated) {
 			return other, nil
 		}
 		if a, ok := c.cache.get(r.key); ok {
@@ -166,6 +182,8 @@ func (c *Client) start(r *request) (*request, error) {
 	switch {
 	case c.open.Err() != nil:
 		return nil, errClosed
+	case r.repeated && len(c.pending) >= maxUnawaited && c.hasJustFailed(r.subject):
+		return nil, errBusy
 	case r.subject == aboutUser && c.waitingLogins == maxWaitingLogins:
 		return nil, c.noteFailure(r.subject, errBusy)
 	case r.subject == aboutUser:
@@ -179,21 +197,46 @@ func (c *Client) start(r *request) (*request, error) {
 }
 
 func (c *Client) run(r *request) {
-	defer close(r.done)
-	switch r.answer, r.err = c.askInTurn(r); {
+	r.answer, r.err = c.askInTurn(r)
+	switch {
 	case r.err == nil:
+		r.answer.question = r.question
 		c.endpoints[r.subject].failed.Store(nil)
 		r.keep(r.answer)
 	case r.err != ErrNotAdmitted && c.open.Err() == nil:
 		r.err = c.noteFailure(r.subject, r.err)
 	}
+	if c.finish(r) {
+		select {
+		case <-time.After(retryInterval):
+		case <-c.open.Done():
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.removePending(r)
+	}
+}
+
+// finish passes a request's result to its callers. It reports whether the request stays pending as a
+// failure, without which each publish would make a request during an outage.
+func (c *Client) finish(r *request) (stays bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if r.shared {
-		delete(c.pending, string(r.key))
-	}
+	close(r.done)
 	if r.subject == aboutUser {
 		c.waitingLogins--
+	}
+	r.failed = r.err != nil && r.subject != aboutUser
+	if !r.failed {
+		c.removePending(r)
+	}
+	return r.failed
+}
+
+// removePending removes a request, unless another has replaced it. The caller holds mu.
+func (c *Client) removePending(r *request) {
+	if c.pending[string(r.key)] == r {
+		delete(c.pending, string(r.key))
 	}
 }
 
@@ -255,4 +298,29 @@ func (c *Client) await(ctx context.Context, own *request) (answer, error) {
 	}
 	r.abandoned.Store(true)
 	return answer{}, fmt.Errorf("the authentication service at %s: %w", c.endpoints[r.subject].url.Host, err)
+}
+
+// hasJustFailed reports whether a request would probably get no answer. While the service hangs, a
+// repeated question fails once in each timeout.
+func (c *Client) hasJustFailed(s subject) bool {
+	return c.endpoints[s].failedWithin(2*c.config.Timeout + retryInterval)
+}
+
+// awaitBriefly is await for a caller that has an earlier answer. It does not wait for a service that has
+// just failed. The request continues in any case, and its answer reaches the cache.
+func (c *Client) awaitBriefly(ctx context.Context, own *request) (_ answer, decided bool) {
+	own.repeated = true
+	r, err := c.start(own)
+	if err != nil || c.hasJustFailed(r.subject) {
+		return answer{}, false
+	}
+	patience := time.NewTimer(time.Until(r.began.Add(repeatPatience)))
+	defer patience.Stop()
+	select {
+	case <-r.done:
+		return r.answer, r.err == nil
+	case <-patience.C:
+	case <-ctx.Done():
+	}
+	return answer{}, false
 }

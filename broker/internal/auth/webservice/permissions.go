@@ -22,6 +22,7 @@ type User struct {
 	ClientID   string // "" unless the client speaks MQTT
 	// LimitWait, unless nil, returns the context for a wait. The caller calls end after the wait.
 	LimitWait func(context.Context) (_ context.Context, end func())
+	Decisions *Decisions // of the login's connection or session; may be nil
 
 	mu     sync.Mutex
 	vhosts map[string]bool // has the names for which the last answer was allow; guarded by mu
@@ -130,25 +131,50 @@ func (c *Client) Topic(ctx context.Context, u *User, vhost, exchange, permission
 	return c.ask(ctx, u, aboutTopic, u.topicFields(make([]string, 0, maxFields), vhost, exchange, permission, key))
 }
 
+// ask returns the service's answer or, if it gives none, the last one that u has received.
 func (c *Client) ask(ctx context.Context, u *User, s subject, fields []string) error {
 	if c == nil {
 		return errNotConfigured
 	}
 	key := c.cache.keyOf(make([]byte, 0, maxKeyBytes), s, fields)
-	if known, ok := c.cache.get(key); ok {
-		return known.denial
+	a, valid := c.cache.get(key)
+	if !valid {
+		var err error
+		if a, err = c.askAgain(ctx, u, c.newQuestion(u, s, bytes.Clone(key), encodeForm(fields))); err != nil {
+			return err
+		}
 	}
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	r := &request{subject: s, key: bytes.Clone(key), user: u.Name, form: encodeForm(fields), shared: true}
+	u.Decisions.record(a.question, a.denial == nil)
+	return a.denial
+}
+
+func (c *Client) newQuestion(u *User, s subject, key []byte, form string) *request {
+	r := &request{subject: s, key: key, user: u.Name, form: form, question: digestOf(s, form), shared: true}
 	r.keep = func(a answer) {
 		lifetime := cmp.Or(c.config.CacheTime, shortCacheTime)
 		if a.denial != nil {
 			a.denial, lifetime = ErrDenied, min(lifetime, shortCacheTime)
 		}
-		c.cache.put(r.key, r.user, answer{denial: a.denial}, lifetime)
+		c.cache.put(r.key, r.user, answer{denial: a.denial, question: r.question}, lifetime)
 	}
-	a, err := c.await(ctx, r)
-	return cmp.Or(err, a.denial)
+	return r
+}
+
+// askAgain is ask for a question without a valid answer in the cache.
+func (c *Client) askAgain(ctx context.Context, u *User, r *request) (answer, error) {
+	allowed, known := u.Decisions.last(r.question)
+	if !known {
+		if err := ctx.Err(); err != nil {
+			return answer{}, err
+		}
+		return c.await(ctx, r)
+	}
+	if a, decided := c.awaitBriefly(ctx, r); decided {
+		return a, nil
+	}
+	// The cache may have an expired denial that came too late for u, or went to another connection.
+	if latest, _ := c.cache.get(r.key); latest.denial != nil || !allowed {
+		return answer{denial: ErrDenied, question: r.question}, nil
+	}
+	return answer{question: r.question}, nil
 }

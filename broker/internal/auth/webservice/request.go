@@ -26,8 +26,9 @@ var ErrDenied = errors.New("denied by the authentication service")
 
 // answer is a decision of the service.
 type answer struct {
-	denial error  // nil allows
-	tags   string // separated by spaces
+	denial   error  // nil allows
+	tags     string // separated by spaces
+	question digest // zero for a login
 }
 
 // endpoint is one of the service's URLs.
@@ -123,6 +124,12 @@ func (e *endpoint) roundTrip(ctx context.Context, target *url.URL, form string) 
 		return nil, "", withoutResponse(err)
 	}
 	return response, string(text), nil
+}
+
+// failedWithin reports whether the last request got no decision, and ended less than d ago.
+func (e *endpoint) failedWithin(d time.Duration) bool {
+	at := e.failed.Load()
+	return at != nil && time.Since(*at) < d
 }
 
 // withoutResponse replaces an error that may quote the response, which can repeat the request.

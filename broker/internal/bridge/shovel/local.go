@@ -46,7 +46,8 @@ func (l *localLink) open(ctx context.Context, e localEnd, r broker.Receiver, fai
 	}
 	id := auth.Embedded(systemUser)
 	if u.User != "" || u.HasPassword {
-		login := auth.Login{User: u.User, Secret: u.Password, Peer: localPeer, Protocol: protocols.Direct.Name()}
+		login := auth.Login{User: u.User, Secret: u.Password, Peer: localPeer, Protocol: protocols.Direct.Name(),
+			Session: fmt.Sprintf("%q %q", u.Vhost, name)} // no client can log in with this protocol
 		if !u.HasPassword { // the broker checked the right to act as this user when the shovel was set
 			login.Method = auth.ByCertificate
 		}

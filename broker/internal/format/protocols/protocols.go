@@ -43,8 +43,9 @@ var table = [Count]struct {
 	alwaysConfirms          bool
 	onlyForwards            bool
 	administers             bool
+	closesOnRenewalError    bool
 }{
-	AMQP091: {name: "AMQP 0-9-1", label: "amqp091", eventName: "{0,9,1}"},
+	AMQP091: {name: "AMQP 0-9-1", label: "amqp091", eventName: "{0,9,1}", closesOnRenewalError: true},
 	Native: {name: "native", label: "native", auditsDeletions: true, refusesIgnoredArguments: true, logsInBeforeReplay: true, retriesSlowLogins: true,
 		alwaysConfirms: true, administers: true},
 	HTTP:    {name: "HTTP", label: "http", auditsDeletions: true, logsInPerRequest: true, alwaysConfirms: true, administers: true},
@@ -142,3 +143,6 @@ func (p Protocol) OnlyForwards() bool { return table[p].onlyForwards }
 
 // Administers reports whether clients can manage users and the cluster with the protocol.
 func (p Protocol) Administers() bool { return table[p].administers }
+
+// ClosesOnRenewalError reports whether the protocol can refuse a new token only by closing the connection.
+func (p Protocol) ClosesOnRenewalError() bool { return table[p].closesOnRenewalError }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/internode/link/stream"
@@ -33,6 +34,7 @@ type Options struct {
 	Node    Node
 	Logger  *slog.Logger
 	Service *webservice.Client // nil without HTTP authentication
+	Logins  *auth.OpenLogins   // receives those of the leader; may be nil
 	// MaxInFlight bounds the bytes of all unanswered publishes, and ReplyMemory those of the direct
 	// replies that wait for slow requesters. Zero selects the defaults of broker.Config.
 	MaxInFlight, ReplyMemory int
@@ -43,6 +45,7 @@ type Holder struct {
 	node        Node
 	log         *slog.Logger
 	service     *webservice.Client
+	logins      *auth.OpenLogins
 	began       time.Time
 	acceptor    stream.Acceptor
 	maxInFlight int64
@@ -80,8 +83,8 @@ func New(o Options) *Holder {
 	if o.ReplyMemory <= 0 {
 		o.ReplyMemory = o.MaxInFlight
 	}
-	h := &Holder{node: o.Node, log: o.Logger, service: o.Service, began: time.Now(), maxInFlight: int64(o.MaxInFlight),
-		replies: connio.NewBudget(o.ReplyMemory), wake: make(chan struct{}, 1),
+	h := &Holder{node: o.Node, log: o.Logger, service: o.Service, logins: o.Logins, began: time.Now(),
+		maxInFlight: int64(o.MaxInFlight), replies: connio.NewBudget(o.ReplyMemory), wake: make(chan struct{}, 1),
 		sessions: map[uint64]*Session{}}
 	h.alarm.changed = make(chan struct{})
 	h.outbox.wake = make(chan struct{}, 1)

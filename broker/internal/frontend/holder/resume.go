@@ -155,7 +155,8 @@ func (s *Session) state(now time.Duration) link.SessionState {
 		}
 	}
 	state := link.SessionState{Lane: s.lane, ID: s.id, Recorded: s.recorded, After: s.unansweredAfter(), Identity: s.identity,
-		Client: s.client, Vhost: s.vhost, Connected: s.connected, Spent: int64(link.InitialCredit - s.credit.left)}
+		Client: s.client, Vhost: s.vhost, Connected: s.connected, Spent: int64(link.InitialCredit - s.credit.left),
+		Decisions: s.decisions.Encode()}
 	for ch := range s.channels.Values() {
 		state.Channels = append(state.Channels, ch.state(settling[ch], now))
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/permit"
+	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/limit/smallmap"
 	"github.com/warrenmq/warren/broker/internal/limit/waits"
@@ -49,7 +50,8 @@ type Session struct {
 	client    link.Client
 	vhost     fsm.VhostInfo
 	connected time.Time
-	recorded  bool // see link.SessionState
+	recorded  bool                  // see link.SessionState
+	decisions *webservice.Decisions // likewise; nil before the first
 
 	uplink   *uplink       // the only link whose messages the session accepts; may be nil
 	ready    bool          // operations may be sent on uplink
@@ -256,6 +258,11 @@ func (s *Session) handleEvent(e *link.Event) {
 		s.recorded = true
 	case e.Kind == link.Receipts:
 		s.applyReceipts(e.Receipts)
+	case e.Kind == link.Decided:
+		if s.decisions == nil {
+			s.decisions = new(webservice.Decisions)
+		}
+		s.decisions.Apply(e.Decisions)
 	case e.Kind == link.Gate:
 		s.gate.set(e.On)
 	case e.Kind == link.LimitApplied && s.limits != nil:

@@ -160,6 +160,9 @@ func (u *uplink) Event(lane uint64, e *link.Event) {
 		u.raiseVersion(e.Number)
 	case link.Forget:
 		u.holder.service.Forget(e.Reason)
+		u.holder.logins.Forget(e.Reason)
+	case link.OpenLogin:
+		u.holder.logins.Apply(e.Login)
 	case link.Progress:
 		u.holder.NoteApplied(e.Number)
 	case link.Alarm:

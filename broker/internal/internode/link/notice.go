@@ -3,6 +3,7 @@ package link
 import (
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -103,7 +104,9 @@ const (
 	LimitsConfirmed                      // a Limit with Confirm has arrived
 	Progress                             // Number (the leader's applied index), on lane 0; earlier releases ignore it
 	Activity                             // Channel, Number (the consumer's ID), On: it is the single active one; earlier releases ignore it
-	Forget                               // Reason (a user), on lane 0: drop the web service's answers; earlier releases ignore it
+	Forget                               // Reason (a user), on lane 0: drop its cached answers and open logins; earlier releases ignore it
+	OpenLogin                            // Login, on lane 0; earlier releases ignore it
+	Decided                              // Decisions: add them to SessionState.Decisions; earlier releases ignore it
 )
 
 // Event is a message that the leader sends on its own initiative.
@@ -122,4 +125,6 @@ type Event struct {
 	Receipts      []Receipt
 	Loss          Loss
 	Next          uint64 // see StreamState
+	Login         *auth.LoginChange
+	Decisions     []byte // from webservice.Decisions
 }

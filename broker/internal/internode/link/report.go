@@ -26,6 +26,8 @@ type SessionState struct {
 	Connected time.Time
 	Channels  []ChannelState
 	Spent     int64 // how far the session's credit is below InitialCredit, in bytes
+	// Decisions has the web service's answers to the questions of earlier leaders.
+	Decisions []byte `msgpack:",omitempty"`
 }
 
 // Receipt is the result of Count consecutive operations that took effect, from number First on.

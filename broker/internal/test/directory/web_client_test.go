@@ -258,3 +258,41 @@ func TestRedirectsOfTheService(t *testing.T) {
 		}
 	}
 }
+
+func TestRepeatedQuestionsDuringAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		service := webtest.NewAuthService(t, webservice.Config{}, decideByName)
+		client, user := service.Client(), &webservice.User{Name: "ann", Decisions: new(webservice.Decisions)}
+		expect := func(queue, want string) {
+			t.Helper()
+			expectText(t, queue, describe("", client.Resource(t.Context(), user, "/", "queue", queue, "read")), want)
+		}
+		expect("q", "allow")
+		expect("denied", "deny")
+		service.Respond(func(w http.ResponseWriter, _ webtest.Question) { w.WriteHeader(http.StatusBadGateway) })
+		time.Sleep(time.Minute)
+		expect("denied", "deny")
+		expect("new", "unavailable")
+		service.Questions()
+		for range 1000 {
+			expect("q", "allow")
+			time.Sleep(10 * time.Millisecond)
+		}
+		if got := len(service.Questions()); got < 5 || got > 10 {
+			t.Errorf("got %d requests in 10 s, want about one a second", got)
+		}
+
+		// The caller does not wait for this denial, and returns only after it has expired.
+		service.Decide(func(webtest.Question) string {
+			time.Sleep(3 * time.Second)
+			return "deny"
+		})
+		for _, want := range []string{"allow", "deny"} {
+			time.Sleep(time.Minute)
+			expect("q", want)
+		}
+		service.Decide(decideByName)
+		time.Sleep(time.Minute)
+		expect("q", "allow")
+	})
+}

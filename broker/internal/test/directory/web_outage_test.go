@@ -96,7 +96,7 @@ func TestConsumersSurviveALeaderChangeWhileTheServiceHangs(t *testing.T) {
 	})
 }
 
-// The new leader must check the password of a native client, so its consumers wait for the service.
+// The new leader asks the service again about a native client's consumers.
 func TestNativeSessionResumesWithTheCurrentRights(t *testing.T) {
 	withWebSite(t, webservice.Config{}, func(t *testing.T, s *webSite) {
 		_, ch := s.dialNative("ann")
