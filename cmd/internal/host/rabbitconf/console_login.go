@@ -91,10 +91,33 @@ func (t *translator) consoleLogin(tokens bool) {
 	} else if base := strings.TrimSuffix(provider.value, "/"); base != "" && base != strings.TrimSuffix(issuer, "/") {
 		t.set("oauth-client-discovery-url", base+"/"+discoveryPath, provider)
 	}
+	for _, e := range []entry{get("oauth_metadata_url"), provider, t.entries["auth_oauth2.issuer"]} {
+		if e.value != "" {
+			t.noteBrowserURL(e)
+			break
+		}
+	}
 	if e, given := t.entries[p+"oauth_disable_basic_auth"]; !given {
 		t.note(enabled, "the console keeps its password form; to remove it, set management.oauth_disable_basic_auth to true")
 	} else if t.isTrue(e.key) {
 		t.set("oauth-console-passwords", "refuse", e)
+	}
+}
+
+// noteBrowserURL warns about the provider's URL in e, unless the nodes get their keys from the same host.
+// RabbitMQ's nodes need not reach it, because its console redeems the code in the browser.
+func (t *translator) noteBrowserURL(e entry) {
+	const p = "auth_oauth2."
+	hostOf := func(text string) string {
+		if u, err := url.Parse(text); err == nil {
+			return strings.ToLower(u.Host)
+		}
+		return ""
+	}
+	keys := cmp.Or(t.text(p+"jwks_uri", ""), t.text(p+"jwks_url", ""), t.text(p+"issuer", ""))
+	if t.text(p+"token_endpoint", t.site.env["WARREN_OAUTH_TOKEN_URL"]) == "" && hostOf(e.value) != hostOf(keys) {
+		t.note(e, "every node must reach this URL for logins at the console; if only browsers do, give the nodes' URL for "+
+			"tokens in WARREN_OAUTH_TOKEN_URL, and the login page in WARREN_OAUTH_AUTHORIZATION_URL")
 	}
 }
 

@@ -43,3 +43,19 @@ func TestConsoleLogin(t *testing.T) {
 	}
 	expect(t, "no backend", files{"rabbitmq.conf": "management.oauth_enabled = true"}.translate(t, RabbitMQServer), "error: rabbitmq.conf:1")
 }
+
+func TestProviderThatOnlyBrowsersMayReachIsNoted(t *testing.T) {
+	for lines, want := range map[string]bool{
+		"": false,
+		"management.oauth_provider_url = https://id/other":                                          false,
+		"management.oauth_provider_url = https://public":                                            true,
+		"management.oauth_metadata_url = https://public/m":                                          true,
+		"auth_oauth2.jwks_uri = https://internal/keys":                                              true,
+		"management.oauth_provider_url = https://public\nauth_oauth2.token_endpoint = https://id/t": false,
+	} {
+		got := files{"rabbitmq.conf": withButton + lines}.translate(t, RabbitMQServer)
+		if strings.Contains(got, "WARREN_OAUTH_TOKEN_URL") != want {
+			t.Errorf("%q: want a note: %v; got\n%s", lines, want, got)
+		}
+	}
+}
