@@ -88,7 +88,9 @@ func (w *providerCluster) logInAtProvider() answer {
 
 func TestProviderLoginRenewalAndLogout(t *testing.T) {
 	for name, client := range map[string]oauthtest.Client{"public": {ID: "c"}, "secret in the form": {ID: "c", Secret: clientSecret},
-		"secret in a header": {ID: "c", Secret: clientSecret, BasicOnly: true}} {
+		"secret in a header":                           {ID: "c", Secret: clientSecret, BasicOnly: true},
+		"secret in a header after unauthorized_client": {ID: "c", Secret: clientSecret, BasicOnly: true, Refusal: "unauthorized_client"},
+		"fewer scopes granted":                         {ID: "c", GrantsNoScope: true}} {
 		t.Run(name, func(t *testing.T) {
 			withProvider(t, client, func(w *providerCluster) {
 				w.next().Expect("GET", websession.Path, "", 200, `"oauth":"offered"`)
@@ -123,6 +125,33 @@ func TestProviderLoginRenewalAndLogout(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRenewalRepeatsTheScopesAndParametersOfTheLogin(t *testing.T) {
+	withProvider(t, oauthtest.Client{ID: "c"}, func(w *providerCluster) {
+		s := w.logInAtProvider()
+		w.step(s.on(w.next()), renewPath, s.renewal())
+		renewal := w.issuer.Requests()[1]
+		renewal.Del("refresh_token")
+		if got, want := renewal.Encode(), "client_id=c&grant_type=refresh_token&resource=r&scope=openid+profile"; got != want {
+			t.Errorf("got the request %s, want %s", got, want)
+		}
+	})
+}
+
+func TestIDTokenMustHaveTheNonceOfItsLogin(t *testing.T) {
+	withProvider(t, oauthtest.Client{ID: "c"}, func(w *providerCluster) {
+		nonceOf := func(a answer) string {
+			page, _ := url.Parse(a.URL)
+			return page.Query().Get("nonce")
+		}
+		begun, other := w.step(w.next(), startPath, "{}"), w.step(w.next(), startPath, "{}")
+		if len(nonceOf(begun)) < 16 || nonceOf(begun) == nonceOf(other) {
+			t.Fatalf("two logins have the nonces %q and %q", nonceOf(begun), nonceOf(other))
+		}
+		code := w.issuer.Authorize(strings.Replace(begun.URL, nonceOf(begun), nonceOf(other), 1), w.issuer.Claims("bob", "tag:management"))
+		begun.on(w.next()).Expect("POST", finishPath, `{"state":"`+begun.State+`","code":"`+code+`"}`, 401, "nonce")
+	})
 }
 
 func TestProviderLoginRefusals(t *testing.T) {

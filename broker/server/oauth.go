@@ -45,8 +45,8 @@ type OAuthClient struct {
 	ID     string
 	Secret string   // "" for a public client
 	Scopes []string // to request; none means openid and profile
-	// AuthorizationParams are added to the URL of the login page, and TokenParams to the request that
-	// redeems the code.
+	// AuthorizationParams are added to the URL of the login page, and TokenParams to the requests that
+	// redeem the code and renew the session.
 	AuthorizationParams, TokenParams url.Values
 	// DiscoveryURL replaces that of OAuth for the console. AuthorizationURL and TokenURL replace the
 	// discovered endpoints.

@@ -26,6 +26,8 @@ const (
 	// refreshMark precedes a sealed refresh token. No header may contain it, so a refresh token is
 	// never taken for credentials, nor credentials sent to the provider.
 	refreshMark = "\n"
+	// basicMark takes its place if oauth.Credential.Basic is set.
+	basicMark = "\r"
 )
 
 // providerRequest is the body of the requests below providerPath, and of a logout.
@@ -141,7 +143,7 @@ func (e *endpoint) finish(w http.ResponseWriter, r *http.Request, body providerR
 // new refresh token.
 func (e *endpoint) renew(w http.ResponseWriter, r *http.Request, body providerRequest) {
 	refresh, key := refreshToken(r, body)
-	if refresh == "" {
+	if refresh.Text == "" {
 		writeJSON(w, http.StatusUnauthorized, errorBody{"not_authorized", "the session has ended; log in again"})
 		return
 	}
@@ -164,7 +166,7 @@ func (e *endpoint) logOut(w http.ResponseWriter, r *http.Request) {
 	body, _ := readRequest(w, r) // the body is optional
 	setCookie(w, r, cookieName(r), "", -1)
 	refresh, _ := refreshToken(r, body)
-	if refresh == "" || e.Provider == nil {
+	if refresh.Text == "" || e.Provider == nil {
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
@@ -182,22 +184,31 @@ func (e *endpoint) logOut(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// refreshToken returns the session's refresh token and key, or "" if the request lacks either.
-func refreshToken(r *http.Request, body providerRequest) (refresh, key string) {
-	if cookie, err := r.Cookie(cookieName(r)); err == nil {
-		if refresh, ok := strings.CutPrefix(unseal(body.Renewal, cookie.Value, time.Now()), refreshMark); ok {
-			return refresh, cookie.Value
+// refreshToken returns the session's refresh token and key, or zero values if the request lacks either.
+func refreshToken(r *http.Request, body providerRequest) (refresh oauth.Credential, key string) {
+	cookie, err := r.Cookie(cookieName(r))
+	if err != nil {
+		return oauth.Credential{}, ""
+	}
+	marked := unseal(body.Renewal, cookie.Value, time.Now())
+	for _, mark := range []string{refreshMark, basicMark} {
+		if text, ok := strings.CutPrefix(marked, mark); ok {
+			return oauth.Credential{Text: text, Basic: mark == basicMark}, cookie.Value
 		}
 	}
-	return "", ""
+	return oauth.Credential{}, ""
 }
 
 func writeGrant(w http.ResponseWriter, r *http.Request, key string, grant oauth.Grant) {
 	expires := time.Now().Add(lifetime)
 	body := tokenBody{Token: seal("Bearer "+grant.Access, key, expires),
 		ExpiresIn: min(max(time.Until(grant.Expires), 0), lifetime).Seconds()}
-	if grant.Refresh != "" {
-		body.Renewal = seal(refreshMark+grant.Refresh, key, expires)
+	mark := refreshMark
+	if grant.Refresh.Basic {
+		mark = basicMark
+	}
+	if grant.Refresh.Text != "" {
+		body.Renewal = seal(mark+grant.Refresh.Text, key, expires)
 	}
 	setCookie(w, r, cookieName(r), key, int(lifetime.Seconds()))
 	writeJSON(w, http.StatusOK, body)

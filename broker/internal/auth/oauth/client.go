@@ -3,9 +3,12 @@ package oauth
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -14,6 +17,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/clientcredentials"
 
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
@@ -51,8 +55,16 @@ type Client struct {
 // Grant is what the provider has issued.
 type Grant struct {
 	Access  string
-	Refresh string    // may be ""
-	Expires time.Time // of Access; zero if it is not a valid JWT
+	Refresh Credential // its Text may be ""
+	Expires time.Time  // of Access; zero if it is not a valid JWT
+}
+
+// Credential is a code or a refresh token.
+type Credential struct {
+	Text string
+	// Basic means that the provider wants the client's secret in a header. A renewal must know that in
+	// advance, because Glewlwyd uses up the refresh token before it checks the secret.
+	Basic bool
 }
 
 // NewClient returns a Client for the issuer in c. It does not contact the issuer.
@@ -96,7 +108,8 @@ func (c *Client) discover(ctx context.Context) (discovery, error) {
 			d, wait = discovery{}, fetchInterval
 		}
 		if err != nil {
-			c.warnings.Warn(c.log, "cannot discover the OAuth provider's endpoints", "error", abbreviate(err.Error()))
+			c.warnings.Warn(c.log, "cannot discover the OAuth provider's endpoints; if only browsers reach it, set "+
+				"--oauth-authorization-url and --oauth-token-url", "error", abbreviate(err.Error()))
 		} else {
 			wait = maxKeyAge
 		}
@@ -116,13 +129,30 @@ func (c *Client) Begin(ctx context.Context, redirect, state string, reauthentica
 		return "", "", err
 	}
 	verifier = oauth2.GenerateVerifier()
-	options := append(asOptions(c.config.AuthorizationParams), oauth2.S256ChallengeOption(verifier))
+	options := append(asOptions(c.config.AuthorizationParams), oauth2.S256ChallengeOption(verifier),
+		oauth2.SetAuthURLParam("nonce", nonceOf(verifier)))
 	if reauthenticate && !c.config.AuthorizationParams.Has("prompt") {
 		options = append(options, oauth2.SetAuthURLParam("prompt", "login"))
 	}
 	config := oauth2.Config{ClientID: c.config.ID, Scopes: c.config.Scopes, RedirectURL: redirect,
 		Endpoint: oauth2.Endpoint{AuthURL: d.Authorization}}
 	return config.AuthCodeURL(state, options...), verifier, nil
+}
+
+// nonceOf derives a login's nonce from its random verifier, which only that browser has.
+func nonceOf(verifier string) string { return oauth2.S256ChallengeFromVerifier("nonce " + verifier) }
+
+// hasOtherNonce reports whether a signed ID token is for another login. The signature needs no check,
+// because the token comes directly from the provider.
+func hasOtherNonce(token *oauth2.Token, nonce string) bool {
+	id, _ := token.Extra("id_token").(string)
+	parts := strings.Split(id, ".")
+	if len(parts) != 3 { // there is none, or it is encrypted
+		return false
+	}
+	var claims struct{ Nonce string }
+	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
+	return err != nil || json.Unmarshal(payload, &claims) != nil || claims.Nonce != nonce
 }
 
 func asOptions(params url.Values) (options []oauth2.AuthCodeOption) {
@@ -134,30 +164,49 @@ func asOptions(params url.Values) (options []oauth2.AuthCodeOption) {
 
 // Exchange redeems a code. origin is that of the console's page, here and in the other methods.
 func (c *Client) Exchange(ctx context.Context, origin, redirect, code, verifier string) (g Grant, _ error) {
-	err := c.ask(ctx, origin, code, func(ctx context.Context, config *oauth2.Config, _ discovery) error {
+	var token *oauth2.Token
+	err := c.ask(ctx, origin, Credential{Text: code}, func(ctx context.Context, config *oauth2.Config, _ discovery) (err error) {
 		config.RedirectURL = redirect
-		token, err := config.Exchange(ctx, code, append(asOptions(c.config.TokenParams), oauth2.VerifierOption(verifier))...)
-		g = asGrant(token)
+		token, err = config.Exchange(ctx, code, append(asOptions(c.config.TokenParams), oauth2.VerifierOption(verifier))...)
+		g = asGrant(token, config)
 		return err
 	})
+	if err == nil && hasOtherNonce(token, nonceOf(verifier)) {
+		return Grant{}, errors.New("the identity provider's ID token lacks the nonce of this login; log in again")
+	}
 	return g, err
 }
 
 // Renew redeems a refresh token. The result has the refresh token to use next.
-func (c *Client) Renew(ctx context.Context, origin, refresh string) (g Grant, _ error) {
+//
+// The request has the scopes and the parameters of the login, without which Entra ID may refuse it. A
+// provider that has granted fewer scopes refuses the others, and is asked again without any.
+func (c *Client) Renew(ctx context.Context, origin string, refresh Credential) (g Grant, _ error) {
 	err := c.ask(ctx, origin, refresh, func(ctx context.Context, config *oauth2.Config, _ discovery) error {
-		token, err := config.TokenSource(ctx, &oauth2.Token{RefreshToken: refresh}).Token()
-		g = asGrant(token)
+		form := url.Values{"scope": {strings.Join(c.config.Scopes, " ")}}
+		maps.Copy(form, c.config.TokenParams)
+		form.Set("grant_type", "refresh_token")
+		form.Set("refresh_token", refresh.Text)
+		// Unlike oauth2.Config, this type sends any form.
+		request := clientcredentials.Config{ClientID: config.ClientID, ClientSecret: config.ClientSecret,
+			TokenURL: config.Endpoint.TokenURL, AuthStyle: config.Endpoint.AuthStyle, EndpointParams: form}
+		token, err := request.Token(ctx)
+		if answer, ok := errors.AsType[*oauth2.RetrieveError](err); ok && answer.ErrorCode == "invalid_scope" {
+			form.Del("scope")
+			token, err = request.Token(ctx)
+		}
+		g = asGrant(token, config)
 		return err
 	})
 	return g, err
 }
 
-func asGrant(token *oauth2.Token) (g Grant) {
+func asGrant(token *oauth2.Token, config *oauth2.Config) (g Grant) {
 	if token == nil {
 		return g
 	}
-	g.Access, g.Refresh = token.AccessToken, token.RefreshToken
+	g.Access = token.AccessToken
+	g.Refresh = Credential{Text: token.RefreshToken, Basic: config.Endpoint.AuthStyle == oauth2.AuthStyleInHeader}
 	// The claim ends a session. expires_in is optional, and may differ from it.
 	if signed, err := jose.ParseSignedCompact(g.Access, algorithms); err == nil {
 		if claims, err := parseClaims(signed.UnsafePayloadWithoutVerification()); err == nil {
@@ -168,12 +217,12 @@ func asGrant(token *oauth2.Token) (g Grant) {
 }
 
 // Revoke invalidates a refresh token, if the provider offers that (RFC 7009).
-func (c *Client) Revoke(ctx context.Context, origin, refresh string) error {
+func (c *Client) Revoke(ctx context.Context, origin string, refresh Credential) error {
 	return c.ask(ctx, origin, refresh, func(ctx context.Context, config *oauth2.Config, d discovery) error {
 		if d.Revocation == "" {
 			return nil
 		}
-		form := url.Values{"token": {refresh}, "token_type_hint": {"refresh_token"}, "client_id": {config.ClientID}}
+		form := url.Values{"token": {refresh.Text}, "token_type_hint": {"refresh_token"}, "client_id": {config.ClientID}}
 		if config.ClientSecret != "" && config.Endpoint.AuthStyle == oauth2.AuthStyleInParams {
 			form.Set("client_secret", config.ClientSecret)
 		}
@@ -202,7 +251,7 @@ func (c *Client) Revoke(ctx context.Context, origin, refresh string) error {
 // The secret goes in the form, as RabbitMQ's console sends it, and in a header if the provider
 // refuses that. oauth2's own detection repeats a request after any error, and a provider revokes a
 // grant whose code or refresh token arrives twice.
-func (c *Client) ask(ctx context.Context, origin, credential string,
+func (c *Client) ask(ctx context.Context, origin string, credential Credential,
 	send func(context.Context, *oauth2.Config, discovery) error) error {
 	d, err := c.discover(ctx)
 	if err != nil {
@@ -220,16 +269,26 @@ func (c *Client) ask(ctx context.Context, origin, credential string,
 
 	config := &oauth2.Config{ClientID: c.config.ID, ClientSecret: c.config.Secret,
 		Endpoint: oauth2.Endpoint{TokenURL: d.Token, AuthStyle: oauth2.AuthStyleInParams}}
-	err = send(ctx, config, d)
-	if answer, ok := errors.AsType[*oauth2.RetrieveError](err); ok && c.config.Secret != "" &&
-		(answer.ErrorCode == "invalid_client" || answer.Response.StatusCode == http.StatusUnauthorized) {
+	basic := credential.Basic && c.config.Secret != ""
+	if !basic {
+		err = send(ctx, config, d)
+		basic = c.config.Secret != "" && refusesClient(err)
+	}
+	if basic {
 		config.Endpoint.AuthStyle = oauth2.AuthStyleInHeader
 		err = send(ctx, config, d)
 	}
 	if err == nil {
 		return nil
 	}
-	return c.explain(err, credential)
+	return c.explain(err, credential.Text)
+}
+
+// refusesClient reports whether the provider has refused the client's credentials, or their form.
+func refusesClient(err error) bool {
+	answer, ok := errors.AsType[*oauth2.RetrieveError](err)
+	return ok && (answer.ErrorCode == "invalid_client" || answer.ErrorCode == "unauthorized_client" ||
+		answer.Response.StatusCode == http.StatusUnauthorized)
 }
 
 // explain logs a failed request, and returns the error for the user. A provider may quote the

@@ -40,7 +40,7 @@ func TestClientGivesUpOnASilentProvider(t *testing.T) {
 			}
 		}
 		began := time.Now()
-		if _, err := c.Renew(t.Context(), "", "r"); !errors.Is(err, ErrProviderDown) || time.Since(began) > grantTimeout {
+		if _, err := c.Renew(t.Context(), "", Credential{Text: "r"}); !errors.Is(err, ErrProviderDown) || time.Since(began) > grantTimeout {
 			t.Errorf("got %v after %v", err, time.Since(began))
 		}
 		if n := dials.Load(); n != 2 {
@@ -66,7 +66,7 @@ func TestClientDistrustsTheProvidersAddresses(t *testing.T) {
 		t.Errorf("the browser is sent to %s", page)
 	}
 	c := newTestClient(t, issuer, ClientConfig{ID: "c", Secret: "s", AuthorizationURL: provider.URL})
-	if _, err := c.Renew(t.Context(), "", "r"); !errors.Is(err, ErrProviderDown) {
+	if _, err := c.Renew(t.Context(), "", Credential{Text: "r"}); !errors.Is(err, ErrProviderDown) {
 		t.Errorf("after a redirect, got %v", err)
 	}
 }

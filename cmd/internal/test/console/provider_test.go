@@ -24,7 +24,8 @@ import (
 
 const providerButton = "Log in with single sign-on"
 
-// provider is npm's oidc-provider. Its access tokens last 6 s, and its refresh tokens rotate.
+// provider is npm's oidc-provider. Its refresh tokens rotate. Its access tokens last 6 s, or an hour for
+// the account patient.
 type provider struct {
 	t     *testing.T
 	mu    sync.Mutex
@@ -215,11 +216,24 @@ func TestProviderFailures(t *testing.T) {
 		b.seeNo("call this number")
 	})
 
-	t.Run("a refused renewal ends the session", func(t *testing.T) {
+	t.Run("a refused renewal ends the session with its token", func(t *testing.T) {
 		b := open(t, "")
 		b.logInAs("alice")
 		p.setMode("refuse")
-		b.see("Your session has ended")
+		b.see("Your session has ended", "invalid_grant")
+	})
+
+	t.Run("a refused renewal leaves a valid token alone", func(t *testing.T) {
+		b := open(t, "")
+		b.logInAs("patient")
+		p.setMode("refuse")
+		b.eval(`() => {
+			const key = Object.keys(localStorage).find((key) => key.startsWith('warren.renewal'));
+			localStorage.setItem(key, JSON.stringify({ ...JSON.parse(localStorage.getItem(key)), due: 0 }));
+		}`)
+		b.see("cannot be renewed", "invalid_grant")
+		b.visit("#/queues")
+		b.see("patient", "Log out")
 	})
 
 	t.Run("the session continues after an outage", func(t *testing.T) {

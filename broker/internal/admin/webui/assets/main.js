@@ -6,7 +6,13 @@ import { forgetCharts } from './lib/chart-memory.js';
 import { h, replace, update } from './lib/dom.js';
 import { errorText } from './lib/format.js';
 import { Page } from './lib/page.js';
-import { dropRenewal, finishLogin, isRenewalDue, keepRenewing } from './lib/provider.js';
+import {
+  dropRenewal,
+  finishLogin,
+  isRenewalDue,
+  keepRenewing,
+  renewalRefusal,
+} from './lib/provider.js';
 import { currentSession, hasRole, keepToken, logOut } from './lib/session.js';
 import { findRoute } from './routes.js';
 import { createShell, handleShortcut } from './shell.js';
@@ -14,6 +20,7 @@ import { closeDialogs } from './ui/dialog.js';
 import { button, heading, notice } from './ui/layout.js';
 import { emptyState, errorState, loadingState } from './ui/states.js';
 import { applyTheme } from './ui/theme.js';
+import { toast } from './ui/toast.js';
 import { loginView } from './views/login.js';
 
 const root = document.body.insertBefore(h('div'), document.body.firstChild);
@@ -45,20 +52,25 @@ async function syncSession() {
     return;
   }
   const expired = !session.user && token !== null;
+  const refusal = renewalRefusal();
   if (expired && !isRenewalDue()) {
     dropRenewal();
     localStorage.removeItem(SESSION_KEY);
   } else if (before && JSON.stringify(before.user) === JSON.stringify(session.user)) return;
-  showSession(session, loginNotice(expired));
+  showSession(session, loginNotice(expired, refusal));
 }
 
-/** @param {boolean} expired whether the user was logged in until now */
-function loginNotice(expired) {
+/**
+ * @param {boolean} expired whether the user was logged in until now
+ * @param {string} refusal why the session was not renewed, if that is known
+ */
+function loginNotice(expired, refusal) {
   const failure = loginFailure;
   loginFailure = '';
   if (failure) return notice('danger', failure);
   if (!expired) return null;
-  if (!isRenewalDue()) return notice('info', 'Your session has ended. Log in again.');
+  if (!isRenewalDue())
+    return notice('info', `Your session has ended. Log in again. ${refusal}`.trim());
   const text = 'Your session continues when the identity provider has renewed it. ';
   return notice('info', text, button('Log out', endSession));
 }
@@ -169,5 +181,9 @@ addEventListener('storage', ({ key, newValue }) => {
 });
 await finishLogin(keepToken).catch((error) => (loginFailure = errorText(error)));
 apiEvents.addEventListener('session', syncSession);
+apiEvents.addEventListener('refusal', () => {
+  toast(`Your session cannot be renewed, and will end soon. ${renewalRefusal()}`, 'warning');
+  void syncSession();
+});
 keepRenewing();
 void syncSession();

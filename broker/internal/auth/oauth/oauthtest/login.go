@@ -13,6 +13,10 @@ import (
 type Client struct {
 	ID, Secret string
 	BasicOnly  bool // the secret must be in the Authorization header
+	// Refusal, unless "", is the error for wrong credentials, with status 400.
+	Refusal string
+	// GrantsNoScope refuses a renewal that names scopes, as if the user had been granted fewer.
+	GrantsNoScope bool
 }
 
 // login is what a code or refresh token stands for.
@@ -60,8 +64,16 @@ func (i *Issuer) serveClient(w http.ResponseWriter, r *http.Request) {
 	if !basic {
 		id, secret = form.Get("client_id"), form.Get("client_secret")
 	}
-	if (Client{id, secret, basic}) != i.client || (secret == "") == (r.Header.Get("Origin") == "") {
+	known := id == i.client.ID && secret == i.client.Secret && basic == i.client.BasicOnly
+	switch {
+	case !known && i.client.Refusal != "":
+		refuse(http.StatusBadRequest, i.client.Refusal)
+		return
+	case !known || (secret == "") == (r.Header.Get("Origin") == ""):
 		refuse(http.StatusUnauthorized, "invalid_client")
+		return
+	case form.Has("scope") && i.client.GrantsNoScope:
+		refuse(http.StatusBadRequest, "invalid_scope")
 		return
 	}
 	credential := form.Get("code") + form.Get("refresh_token") + form.Get("token")
@@ -79,6 +91,7 @@ func (i *Issuer) serveClient(w http.ResponseWriter, r *http.Request) {
 		refresh := rand.Text()
 		i.logins[refresh] = l
 		_ = json.NewEncoder(w).Encode(map[string]string{"token_type": "Bearer", "refresh_token": refresh,
+			"id_token":     Sign(i.t, i.keys[len(i.keys)-1], Claims{"nonce": l.request.Get("nonce")}),
 			"access_token": Sign(i.t, i.keys[len(i.keys)-1], l.claims)})
 	}
 }

@@ -14,7 +14,10 @@ export const SESSION_KEY = `warren.session:${BASE_PATH}`;
 const READ_TIMEOUT_MS = 20_000;
 export const RETRY_MS = 2000;
 
-/** Dispatches "session" if the session may have changed, as after a response with status 401. */
+/**
+ * Dispatches "session" if the session may have changed, as after a response with status 401, and
+ * "refusal" if the identity provider will not renew it.
+ */
 export const apiEvents = new EventTarget();
 
 let prepare = async () => {};

@@ -2,9 +2,13 @@
 // only in sealed form.
 
 import { ApiError, BASE_PATH, SESSION_KEY, apiEvents, del, post, prepareRequests } from './api.js';
+import { errorText } from './format.js';
 
 /** @typedef {{token: string, renewal?: string, expires_in?: number}} Grant */
-/** @typedef {{sealed: string, due: number, expires: number}} Renewal times are like Date.now() */
+/**
+ * Its times are like Date.now(). After a refusal, the session lasts until its token expires.
+ * @typedef {{sealed: string, due: number, expires: number, refusal?: string}} Renewal
+ */
 
 const RENEWAL_KEY = `warren.renewal:${BASE_PATH}`;
 const LOGIN_KEY = `warren.login:${BASE_PATH}`;
@@ -70,8 +74,12 @@ export const isFromProvider = () => stored() !== null;
 /** Reports whether the session awaits its renewal. */
 export function isRenewalDue() {
   const renewal = stored();
-  return renewal !== null && renewal.sealed !== '' && Date.now() >= renewal.due;
+  if (renewal === null || renewal.refusal) return false;
+  return renewal.sealed !== '' && Date.now() >= renewal.due;
 }
+
+/** Returns why the session will not be renewed, or '' unless its renewal was refused. */
+export const renewalRefusal = () => stored()?.refusal ?? '';
 
 /**
  * Stops renewing the session, and returns its sealed refresh token, if it has one.
@@ -137,9 +145,8 @@ async function renewIfDue() {
   } catch (error) {
     if (!isCurrent()) return;
     if (error instanceof ApiError && error.status === 401) {
-      dropRenewal();
-      localStorage.setItem(SESSION_KEY, 'none');
-      apiEvents.dispatchEvent(new Event('session'));
+      localStorage.setItem(RENEWAL_KEY, JSON.stringify({ ...stored(), refusal: errorText(error) }));
+      apiEvents.dispatchEvent(new Event('refusal'));
     } else {
       await reserve(sealed, RENEW_RETRY_MS, true);
     }
@@ -153,10 +160,10 @@ let waiting = { sealed: '', until: 0 };
 /** Waits briefly for some tab to replace an expired token, as after the computer has slept. */
 async function awaitRenewal() {
   const { sealed, expires } = stored() ?? { sealed: '', expires: 0 };
-  if (!sealed || Date.now() < expires) return;
+  if (!sealed || renewalRefusal() || Date.now() < expires) return;
   if (waiting.sealed !== sealed) waiting = { sealed, until: Date.now() + RENEW_WAIT_MS };
   void renewIfDue();
-  while (stored()?.sealed === sealed && Date.now() < waiting.until) {
+  while (stored()?.sealed === sealed && !renewalRefusal() && Date.now() < waiting.until) {
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
 }

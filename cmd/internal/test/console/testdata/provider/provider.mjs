@@ -26,6 +26,7 @@ const provider = new Provider(issuer, {
     },
   ],
   jwks: { keys: [key] },
+  ttl: { AccessToken: (_, token) => (token.accountId === 'patient' ? 3600 : 6) },
   pkce: { required: () => true },
   issueRefreshToken: () => true,
   rotateRefreshToken: true, // a token that is used twice revokes its grant
@@ -37,7 +38,7 @@ const provider = new Provider(issuer, {
     resourceIndicators: {
       defaultResource: () => resource,
       useGrantedResource: () => true,
-      getResourceServerInfo: () => ({ scope, audience: 'warren', accessTokenFormat: 'jwt', accessTokenTTL: 6 }),
+      getResourceServerInfo: () => ({ scope, audience: 'warren', accessTokenFormat: 'jwt' }),
     },
   },
 });
