@@ -29,7 +29,8 @@ type serviceClient struct {
 	t                               *testing.T
 	user, password, queue, exchange string
 	guest                           *amqp.Channel
-	oldAddresses                    bool // RabbitMQ 3 lacks the current AMQP 1.0 addresses
+	oldAddresses                    bool   // RabbitMQ 3 lacks the current AMQP 1.0 addresses
+	stopService                     func() // ends the answers about the user's permissions
 }
 
 // channel runs an operation over AMQP 0-9-1.
@@ -142,6 +143,56 @@ func (c *serviceClient) request(method, path, body string) string {
 	return strings.TrimSpace(fmt.Sprint(answer.StatusCode, " ", response{body: string(text)}.fields("tags")))
 }
 
+// throughOutage publishes without a pause, from before the service stops until after the broker has
+// refused a new publisher. A pause would make RabbitMQ forget the permission too.
+func (c *serviceClient) throughOutage(publish func() error) error {
+	if err := publish(); err != nil {
+		return err
+	}
+	refused, result := make(chan struct{}), make(chan error, 1)
+	go func() {
+		for {
+			select {
+			case <-refused:
+				result <- publish()
+				return
+			default:
+				if err := publish(); err != nil {
+					result <- err
+					return
+				}
+			}
+		}
+	}()
+	func() {
+		defer close(refused)
+		newPublisher := func() string {
+			return c.channel(func(ch *amqp.Channel) error { return ch.Publish("amq.topic", "new", false, false, amqp.Publishing{}) })
+		}
+		newPublisher() // Warren's cached answers to these questions outlast those to the others
+		c.stopService()
+		await(c.t, "a new publisher to be refused", func() bool { return newPublisher() != "ok" })
+	}()
+	return <-result
+}
+
+func mqttThroughOutage(c *serviceClient) string {
+	conn, in := c.dial(c.mqtt)
+	defer conn.Close()
+	exchange := func(packet string) error { // CONNACK and PUBACK have four bytes
+		_, _ = io.WriteString(conn, packet) // the read reports a failure
+		return errorOf(io.ReadFull(in, make([]byte, 4)))
+	}
+	must(c.t, exchange(mqttPacket(0x10, mqttText("MQTT")+string([]byte{4, 0xc0 | mqttClean, 0, 0})+
+		mqttText("id-"+c.user)+mqttText(c.user)+mqttText(c.password))))
+	if c.throughOutage(func() error { return exchange(mqttPacket(0x32, mqttText("steady")+"\x00\x01")) }) != nil {
+		return "closed"
+	}
+	return "ok"
+}
+
+const namelessLogin = "amqp login without a name"
+
 type serviceOperation func(*serviceClient) string
 
 func overAMQP(operation func(*serviceClient, *amqp.Channel) error) serviceOperation {
@@ -172,6 +223,16 @@ func errorOf[T any](_ T, err error) error { return err }
 // serviceOperations has what the clients try, by a name that begins with the protocol.
 var serviceOperations = map[string]serviceOperation{
 	"amqp login": overAMQP(func(*serviceClient, *amqp.Channel) error { return nil }),
+	namelessLogin: func(c *serviceClient) string {
+		c.user = ""
+		return c.channel(func(*amqp.Channel) error { return nil })
+	},
+	"amqp publish through an outage": overAMQP(func(c *serviceClient, ch *amqp.Channel) error {
+		return c.throughOutage(func() error {
+			return errors.Join(ch.Publish("amq.topic", "steady", false, false, amqp.Publishing{}), ch.Qos(1, 0, false))
+		})
+	}),
+	"mqtt publish through an outage": mqttThroughOutage,
 	"amqp declare": overAMQP(func(c *serviceClient, ch *amqp.Channel) error {
 		return errors.Join(errorOf(ch.QueueDeclare("new-"+c.queue, true, false, false, false, nil)),
 			ch.ExchangeDeclare("new-"+c.exchange, "direct", true, false, false, false, nil))

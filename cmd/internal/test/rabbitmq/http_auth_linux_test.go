@@ -28,7 +28,7 @@ import (
 )
 
 // serviceCase is an operation of one user. The service allows everything, except that it gives the
-// answer to the questions at one URL.
+// answer to the questions at one URL. A redirect leads to that URL with a final slash, which allows.
 type serviceCase struct {
 	operation, url string
 	status         int
@@ -46,7 +46,7 @@ func (c serviceCase) String() string {
 	return fmt.Sprintf("%s, %s answers %d %q", c.operation, c.url, c.status, c.body)
 }
 
-func serviceCases() (cases []serviceCase) {
+func serviceCases(method string) (cases []serviceCase) {
 	answer := func(operation, url string, status int, bodies ...string) {
 		for _, body := range bodies {
 			cases = append(cases, serviceCase{operation: operation, url: url, status: status, body: body})
@@ -70,7 +70,11 @@ func serviceCases() (cases []serviceCase) {
 	}
 	answer("amqp login", "user", 200, "ALLOW", "allow\n", " allow ", "allow Management  b", "deny because", "allowed", "", "yes")
 	answer("http login", "user", 200, "allow", "allow Administrator", "allow monitoring\n", "allow\tmanagement")
-	for _, status := range []int{201, 403, 422, 500} {
+	statuses := []int{201, 307, 308, 403, 404, 405, 422, 500}
+	if method == "get" { // after a POST, RabbitMQ follows these with a GET that has no fields
+		statuses = append(statuses, 301, 302)
+	}
+	for _, status := range statuses {
 		answer("amqp login", "user", status, "allow")
 		answer("amqp consume", "resource", status, "allow")
 	}
@@ -84,6 +88,7 @@ type recordingService struct {
 	cases     []serviceCase
 	mu        sync.Mutex
 	questions map[int][]string // by case; -1 has those about other users
+	stopped   map[int]bool     // the cases whose questions about permissions get no response
 }
 
 func userOfCase(i int) string { return fmt.Sprintf("case%03d", i) }
@@ -101,14 +106,23 @@ func (s *recordingService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	i, c := -1, serviceCase{}
 	if _, err := fmt.Sscanf(r.FormValue("username"), "case%d", &i); err == nil {
 		c = s.cases[i]
+	} else if r.FormValue("username") == "" {
+		i = slices.Index(s.cases, serviceCase{operation: namelessLogin})
 	}
 	text := generatedName.ReplaceAllString(strings.ReplaceAll(strings.Join(question, " "), userOfCase(i), "USER"), "$1-ID")
 	s.mu.Lock()
 	s.questions[i] = append(s.questions[i], text)
+	stopped := s.stopped[i]
 	s.mu.Unlock()
 	switch {
 	case i < 0:
 		_, _ = io.WriteString(w, "deny")
+	case stopped && r.Form.Has("permission"):
+		panic(http.ErrAbortHandler)
+	case question[0] == c.url && c.status/100 == 3:
+		r.URL.Path += "/"
+		w.Header().Set("Location", "http://"+r.Host+r.URL.RequestURI())
+		w.WriteHeader(c.status)
 	case question[0] == c.url:
 		w.WriteHeader(c.status)
 		_, _ = io.WriteString(w, c.body)
@@ -119,12 +133,19 @@ func (s *recordingService) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// take returns the questions since its last call.
+func (s *recordingService) stop(i int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stopped[i] = true
+}
+
+// take returns the questions since its last call, and undoes stop.
 func (s *recordingService) take() map[int][]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	questions := s.questions
 	s.questions = map[int][]string{}
+	clear(s.stopped)
 	return questions
 }
 
@@ -141,7 +162,7 @@ func TestAuthenticationService(t *testing.T) {
 }
 
 func compareQuestions(t *testing.T, method string) {
-	service := &recordingService{cases: serviceCases(), questions: map[int][]string{}}
+	service := &recordingService{cases: serviceCases(method), questions: map[int][]string{}, stopped: map[int]bool{}}
 	server := httptest.NewServer(service)
 	defer server.Close()
 	ports, start := serviceSite(t, method, server.URL)
@@ -166,7 +187,8 @@ func compareQuestions(t *testing.T, method string) {
 			group.Go(func() error {
 				t.Run(c.operation, func(t *testing.T) {
 					user, guest := userOfCase(i), b.channel(t, "guest", "guest", "/")
-					client := &serviceClient{ports, t, user, "p &=+é", "q-" + user, "x-" + user, guest, version == "3"}
+					client := &serviceClient{ports, t, user, "p &=+é", "q-" + user, "x-" + user, guest, version == "3",
+						func() { service.stop(i) }}
 					if c.noPassword {
 						client.password = ""
 					}
@@ -301,5 +323,5 @@ var serviceDifferences = []serviceDifference{
 	// Answers that Warren takes for an outage.
 	{"", `amqp login, user answers 200 "allowed"`, `RabbitMQ decides ok, Warren 320`},
 	{"", `amqp login, user answers 200 "allowed"`, `only RabbitMQ asks vhost \S+ tags=ed .*`},
-	{"", `amqp \w+, \w+ answers (500 "allow"|200 "(yes)?")`, `RabbitMQ decides (403|541|closed), Warren 320`},
+	{"", `amqp \w+, \w+ answers ((404|405|500) "allow"|200 "(yes)?")`, `RabbitMQ decides (403|541|closed), Warren 320`},
 }
