@@ -298,7 +298,9 @@ func (c *Client) explain(err error, credential string) error {
 	if answer, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
 		status := answer.Response.StatusCode
 		text = fmt.Sprintf("%s answered with HTTP status %d", answer.Response.Request.URL.Path, status)
-		if refused = answer.ErrorCode != "" && status < 500 && status != http.StatusTooManyRequests; refused {
+		temporary := status >= 500 || status == http.StatusTooManyRequests ||
+			answer.ErrorCode == "temporarily_unavailable" || answer.ErrorCode == "server_error"
+		if refused = answer.ErrorCode != "" && !temporary; refused {
 			text = strings.TrimSuffix(answer.ErrorCode+": "+answer.ErrorDescription, ": ")
 		}
 	}

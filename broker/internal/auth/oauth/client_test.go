@@ -70,3 +70,18 @@ func TestClientDistrustsTheProvidersAddresses(t *testing.T) {
 		t.Errorf("after a redirect, got %v", err)
 	}
 }
+
+func TestTemporaryErrorIsNoRefusal(t *testing.T) {
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusBadRequest)
+		_, _ = io.WriteString(w, `{"error":"`+r.FormValue("refresh_token")+`"}`)
+	}))
+	defer provider.Close()
+	c := newTestClient(t, Config{}, ClientConfig{ID: "c", AuthorizationURL: provider.URL, TokenURL: provider.URL})
+	for code, down := range map[string]bool{"temporarily_unavailable": true, "server_error": true, "invalid_grant": false} {
+		if _, err := c.Renew(t.Context(), "", Credential{Text: code}); errors.Is(err, ErrProviderDown) != down {
+			t.Errorf("%s: got %v", code, err)
+		}
+	}
+}
