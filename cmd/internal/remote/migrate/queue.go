@@ -42,9 +42,11 @@ type queue struct {
 	Effective      object   `json:"effective_policy_definition"`
 	Messages       *int64   `json:"messages"` // nil without statistics
 	Unacked        int64    `json:"messages_unacknowledged"`
+	Dying          int64    `json:"messages_dlx"` // await dead-lettering; only from Warren, whose Messages omit them
 	Consumers      int      `json:"consumers"`
 	Stream         struct {
-		Next int64 `json:"next_offset"`
+		First int64 `json:"first_offset"`
+		Next  int64 `json:"next_offset"`
 	} `json:"stream"` // only from Warren
 
 	defaultLimit   bool // without a setting, the queue has RabbitMQ's default delivery limit

@@ -37,7 +37,7 @@ type QueueResult struct {
 	Excluded bool   `json:"excluded,omitempty"` // the queue is not migrated
 	Reason   string `json:"reason,omitempty"`   // why messages are left
 	// Missing counts the messages that have left the source and are not known to be in Warren, or
-	// that a stream in Warren has not retained. It is a lower bound while the source has publishers.
+	// the offsets of a stream that Warren lacks. It is a lower bound while the source has publishers.
 	Missing       int64  `json:"missing,omitempty"`
 	MissingReason string `json:"missing_reason,omitempty"`
 }
@@ -50,7 +50,7 @@ func (t *transfer) result(counted bool) *Result {
 	for _, k := range t.tasks {
 		q := k.result(settled)
 		if counted {
-			k.compare(&q)
+			k.compare(&q, !t.from.isWarren())
 		}
 		r.Missing += q.Missing
 		r.Moved += q.Moved
@@ -106,27 +106,32 @@ func (k *task) arrived() int64 {
 	return max(k.moved, min(max(k.before, k.seen)-k.depth.ready, k.to.messages()-k.warrenBefore))
 }
 
-// vanished returns the messages that have left a source queue that had a shovel, and have not arrived.
-func (k *task) vanished(unacked int64) int64 {
-	if k.turns == 0 || k.turn != nil || k.from.isStream() || k.depth.refusal != "" {
+func (k *task) inWarren() int64 {
+	if k.to == nil {
 		return 0
+	}
+	return k.to.messages()
+}
+
+// vanished returns the messages that should have moved, and are neither left at the source nor in Warren.
+// It is 0 while the queue has a shovel.
+func (k *task) vanished(unacked int64) int64 {
+	switch {
+	case k.turn != nil || k.depth.refusal != "" || isLinkObject(k.from.Arguments):
+		return 0
+	case k.from.isStream():
+		return k.uncopied()
 	}
 	return max(k.seen-k.depth.ready-unacked-k.arrived(), 0)
 }
 
 // compare sets what is missing of a queue. Messages that a stream has not retained do not count as moved.
-func (k *task) compare(q *QueueResult) {
-	if q.Stream {
-		dropped := max(min(q.Moved, k.depth.retained-k.depth.ready)-q.InWarren, 0)
-		if q.Moved, q.Missing = q.Moved-dropped, dropped+k.overtaken; dropped > 0 {
-			q.MissingReason = "the source still has them, but the stream in Warren has not retained them; raise its " +
-				"limits, delete it, and run the command again"
-		} else if q.Missing > 0 {
-			q.MissingReason = "the source's retention removed them before they were copied"
-		}
+func (k *task) compare(q *QueueResult, fromRabbitMQ bool) {
+	if q.Missing = k.vanished(q.Left - k.depth.ready); q.Missing == 0 {
 		return
 	}
-	if q.Missing = k.vanished(q.Left - k.depth.ready); q.Missing == 0 {
+	if q.Stream {
+		q.Moved, q.MissingReason = q.Moved-k.dropped(), k.whyUncopied(fromRabbitMQ)
 		return
 	}
 	q.MissingReason = "they left the source without arriving: they expired, were deleted or went to another consumer"
@@ -141,12 +146,9 @@ func (k *task) compare(q *QueueResult) {
 // result counts a queue. The source's statistics are used only if they have settled.
 func (k *task) result(settled bool) QueueResult {
 	q := QueueResult{Vhost: k.from.Vhost, Name: k.from.Name, Before: k.before, Moved: k.arrived(),
-		Left: k.depth.ready, Stream: k.from.isStream()}
+		Left: k.depth.ready, InWarren: k.inWarren(), Stream: k.from.isStream()}
 	if settled {
 		q.Left += k.unaccounted()
-	}
-	if k.to != nil {
-		q.InWarren = k.to.messages()
 	}
 	switch {
 	case k.depth.refusal != "":
@@ -155,8 +157,12 @@ func (k *task) result(settled bool) QueueResult {
 		q.Reason = linkBacklog
 	case k.depth.ready > 0:
 		q.Reason = cmp.Or(k.problem, "not moved yet; run the command again")
+	case q.Left > 0 && k.from.Dying > 0:
+		q.Reason = "dead letters wait for a queue that accepts them; bind one to the dead-letter exchange at the source"
 	case q.Left > 0:
 		q.Reason = "unacknowledged, by the source's statistics; stop its consumers and run the command again"
+	case k.depth.consumers > 0 && k.from.Messages == nil:
+		q.Reason = "without statistics, its unacknowledged messages cannot be counted; stop its consumers and run the command again"
 	}
 	return q
 }

@@ -100,7 +100,7 @@ func (t *transfer) record(source []*queue, depths map[queueID]depth, counterpart
 		k.to = counterparts[id]
 		d, listed := depths[id]
 		k.setDepth(d)
-		if k.listed = listed; !k.listed && k.turns == 0 && k.before == 0 {
+		if k.listed = listed; !k.listed && k.turns == 0 && k.seen == 0 && k.before == 0 {
 			delete(t.tasks, id)
 			continue
 		}
@@ -112,16 +112,16 @@ func (t *transfer) record(source []*queue, depths map[queueID]depth, counterpart
 }
 
 // unaccounted returns the messages that the source's statistics show beyond the ready ones. They
-// are unacknowledged, or the statistics are out of date. If no message is ready, the total is used,
-// because an overloaded quorum queue answers a passive declare with 0.
+// are unacknowledged or await dead-lettering, or the statistics are out of date. If no message is ready,
+// the total is used, because an overloaded quorum queue answers a passive declare with 0.
 func (k *task) unaccounted() int64 {
 	switch {
 	case !k.listed || k.from.isStream():
 		return 0
 	case k.depth.ready == 0:
-		return k.from.messages()
+		return k.from.messages() + k.from.Dying
 	}
-	return k.from.Unacked
+	return k.from.Unacked + k.from.Dying
 }
 
 // settled reports whether the last scan is final: the source's statistics are recent and show
@@ -157,6 +157,11 @@ func (t *transfer) anyVanished() bool {
 // latest definitions. It waits for the source's statistics only if no message is ready.
 func (t *transfer) recount(ctx context.Context) error {
 	t.nextUpdate = t.started
+	for _, k := range t.tasks {
+		if k.depth.hidesBatches { // a batch from just before the stop shows only in a later count
+			t.started = time.Now()
+		}
+	}
 	t.nextScan = t.drained.Add(scanInterval) // lets the source requeue what the shovels held
 	return t.repeat(ctx, func(ctx context.Context) (bool, error) {
 		if time.Now().Before(t.nextScan) {

@@ -81,7 +81,7 @@ func (b *broker) queues(ctx context.Context) (rows []*queue, err error) {
 	query := "?disable_stats=true&enable_queue_totals=true"
 	if b.isWarren() {
 		query = "?columns=vhost,name,type,durable,auto_delete,exclusive,arguments,policy,policies,operator_policy," +
-			"effective_policy_definition,messages,messages_unacknowledged,consumers,stream"
+			"effective_policy_definition,messages,messages_unacknowledged,messages_dlx,consumers,stream"
 	}
 	err = b.list(ctx, "queues", query, &rows)
 	return slices.DeleteFunc(rows, func(q *queue) bool { return q == nil }), err

@@ -23,12 +23,12 @@ const (
 // the stream is empty.
 type extent struct{ first, end int64 }
 
-var errSilent = errors.New("it counts messages, but delivers none; check its replicas")
+var errSilent = errors.New("it counts messages, but delivers none from its end. Either a replica is down, or it " +
+	"ends with a compressed sub-batch, which AMQP does not deliver; then publish one uncompressed message to it")
 
 // measure finds the extent of a stream by reading its ends, since AMQP reports no offsets and
-// RabbitMQ's counts are late. It reads the first message only if the last one is at or above the offset
-// needed. count is the stream's message count.
-func (v *vhostConnection) measure(ctx context.Context, stream string, count, needed int64) (e extent, err error) {
+// RabbitMQ's counts are late. count is the stream's message count.
+func (v *vhostConnection) measure(ctx context.Context, stream string, count int64) (e extent, err error) {
 	wait := deliveryTime
 	if count == 0 {
 		wait = emptyTime
@@ -38,7 +38,7 @@ func (v *vhostConnection) measure(ctx context.Context, stream string, count, nee
 	if errors.Is(err, errSilent) && count == 0 {
 		return e, nil
 	}
-	if e.end = last + 1; err != nil || e.end <= needed {
+	if e.end = last + 1; err != nil {
 		return e, err
 	}
 	e.first, _, err = v.peek(ctx, stream, "first", 1, deliveryTime)
@@ -88,8 +88,8 @@ func (v *vhostConnection) peek(ctx context.Context, stream, position string, pre
 	return lowest, highest, nil
 }
 
-// measure sets the extents of streams whose depths hold their message counts and copied offsets. A
-// stream that cannot be read gets a refusal.
+// measure sets the extents of streams whose depths hold their message counts. A stream that cannot be
+// read gets a refusal.
 func (c *counter) measure(ctx context.Context, vhost string, names []string, depths []depth) error {
 	conn, err := c.connect(ctx, vhost)
 	if err != nil {
@@ -100,7 +100,7 @@ func (c *counter) measure(ctx context.Context, vhost string, names []string, dep
 	errs := concurrently(min(probeChannels, len(names)), func(worker int) error {
 		for i := worker; i < len(names); i += probeChannels {
 			d, silence := &depths[i], time.AfterFunc(c.timeout+2*deliveryTime, abort)
-			e, err := conn.measure(ctx, names[i], d.ready, d.copied)
+			e, err := conn.measure(ctx, names[i], d.ready)
 			switch silence.Stop(); {
 			case err == nil:
 				d.extent = e

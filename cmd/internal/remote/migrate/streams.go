@@ -16,7 +16,10 @@ type copyState struct {
 	copied int64 // where the copy continues; 0 if it has not begun
 	// crowded is true if other messages in Warren have offsets that the copy has yet to reach.
 	crowded  bool
-	retained int64 // messages at the source, which RabbitMQ counts late
+	retained int64 // messages at the source; RabbitMQ counts their offsets, and does so late
+	empty    int64 // offsets that are known to have no message, at most
+	// hidesBatches is true if any offset may have a message that AMQP does not deliver.
+	hidesBatches bool
 }
 
 // remaining returns the number of offsets to copy, which exceeds that of messages if there are gaps.
@@ -26,6 +29,7 @@ func (c copyState) remaining() int64 { return max(c.end-max(c.first, c.copied), 
 // of the stream in Warren, which the shovel moves together with the messages.
 type streams struct {
 	counter *counter
+	from    *broker
 	warren  *adminapi.Client
 	cursor  string
 }
@@ -56,7 +60,7 @@ func (s *streams) count(ctx context.Context, source []*queue, warren map[queueID
 			continue
 		}
 		d := depths[q.queueID]
-		d.retained = d.ready
+		d.retained, d.hidesBatches = d.ready, s.from.hasStreamPlugin()
 		if d.consumers = 0; !d.missing && d.refusal == "" { // a stream's consumers take nothing away
 			if err := s.readCursor(ctx, warren[q.queueID], &d); err != nil {
 				return err
@@ -78,10 +82,30 @@ func (s *streams) count(ctx context.Context, source []*queue, warren map[queueID
 				d.refusal = fmt.Sprintf("the stream ends at offset %d, but was copied up to %d; if it was declared "+
 					"again at the source, delete it or its cursor %s in Warren", d.end, d.copied, s.cursor)
 			}
+			if err := s.countEmpty(ctx, id, &d.copyState); err != nil {
+				return atSource(err)
+			}
 			depths[id] = d
 		}
 	}
 	return nil
+}
+
+// countEmpty records how many offsets of a measured stream can be skipped without losing a message.
+func (s *streams) countEmpty(ctx context.Context, id queueID, c *copyState) error {
+	if s.from.isWarren() {
+		c.empty = max(c.end-c.first-c.retained, 0)
+		return nil
+	}
+	if c.hidesBatches || c.end == 0 {
+		return nil
+	}
+	var stream struct{ Segments int64 } // 0 without statistics
+	err := s.from.api.Get(ctx, adminapi.Path("queues", id.Vhost, id.Name), &stream)
+	if c.empty = stream.Segments; adminapi.Status(err) == http.StatusNotFound {
+		return nil
+	}
+	return err
 }
 
 // recount returns a stream's depth with the current progress of its copy, and the extent as of the
@@ -130,6 +154,10 @@ func (r *remarks) noteStream(q *queue, d depth) {
 	note := func(text string) { r.differences.add(text, q.String()) }
 	note("Streams are copied with their offsets, and stay unchanged at the source. Arrival times start again, " +
 		"which affects x-max-age and consumers that start at a time. Consumers' stored positions are not copied.")
+	if d.hidesBatches {
+		note(batchesHidden)
+		note(sequencesNotCopied)
+	}
 	if d.ready == 0 {
 		return
 	}
@@ -152,5 +180,6 @@ func (k *task) setDepth(d depth) {
 		k.overtaken = max(k.overtaken, d.first-d.copied)
 	}
 	k.seen = max(k.seen, k.moved+d.ready) // moved is the older count, so no message is in both
+	d.empty = max(d.empty, k.depth.empty) // seen includes them, also after retention has removed them
 	k.depth = d
 }

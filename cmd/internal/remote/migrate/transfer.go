@@ -62,7 +62,7 @@ type transfer struct {
 	shovels  *shovels
 	notices  *notifier
 	observer Observer
-	started  time.Time // when the source was first read
+	started  time.Time // the source's statistics must be newer than this
 
 	tasks    map[queueID]*task
 	excluded []*queue  // as last listed

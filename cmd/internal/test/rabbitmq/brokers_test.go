@@ -48,6 +48,7 @@ func TestWithRabbitMQ(t *testing.T) {
 		{"queues that need care", testSpecialQueues},
 		{"policies and client certificates", secure.testPolicies},
 		{"copy of streams", testStreamCopy},
+		{"gaps between segments", testStreamSegments},
 		{"shovels from a stream", testStreamShovels},
 		{"slow shovel", testSlowShovel},
 		{"slow migration", testSlowMigration},

@@ -60,7 +60,8 @@ type ManagedRabbitMQ struct {
 
 // StartManagedRabbitMQ starts a node from the scripts in a directory, or if that is "", from the
 // installation that RabbitMQ uses. settings are further lines of rabbitmq.conf. Those about
-// authentication also enable the plugins for tokens and certificates.
+// authentication also enable the plugins for tokens and certificates, and those about streams the
+// stream plugin.
 func StartManagedRabbitMQ(ctx context.Context, scripts string, settings ...string) (ManagedRabbitMQ, error) {
 	installed, err := findRabbitMQ(scripts)
 	if err != nil {
@@ -77,6 +78,9 @@ func StartManagedRabbitMQ(ctx context.Context, scripts string, settings ...strin
 		strings.Join(settings, "\n") + "\n"
 	if strings.Contains(installed.config, "\nauth_") {
 		installed.plugins += ",rabbitmq_auth_backend_oauth2,rabbitmq_auth_mechanism_ssl"
+	}
+	if strings.Contains(installed.config, "\nstream.") {
+		installed.plugins += ",rabbitmq_stream"
 	}
 	c, err := installed.launch(ctx, Delays{}, func(r *rabbitMQ, ctx context.Context) error {
 		if err := r.configureNode(0, node.AMQP, addresses[2]); err != nil {
