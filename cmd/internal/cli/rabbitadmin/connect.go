@@ -42,6 +42,7 @@ func (c *call) completeOptions() error {
 	for name, option := range variables {
 		if value := c.Getenv("RABBITMQADMIN_" + name); value != "" {
 			c.setDefault(option, value)
+			c.version2TLS = c.version2TLS || name == "USE_TLS"
 		}
 	}
 	file := cmp.Or(c.options["config"], filepath.Join(cmp.Or(c.Getenv("HOME"), "/"), ".rabbitmqadmin.conf"))
@@ -60,36 +61,58 @@ func (c *call) completeOptions() error {
 	return nil
 }
 
+// inherited names the section of the settings file whose keys belong to every other section.
+const inherited = "DEFAULT"
+
+// settingsLine is a line of the settings file that is not blank, a comment or a heading.
+type settingsLine struct {
+	number int
+	text   string
+}
+
 // readSettings reads the section that --node names. Version 1 writes it as INI, and version 2 as TOML.
 func (c *call) readSettings(text string) error {
-	wanted := cmp.Or(c.options["node"], "default")
-	known := parameters(version1().options + " " + version2().options)
-	section, found := "", wanted == "default"
+	wanted, section, sections := cmp.Or(c.options["node"], "default"), "", map[string][]settingsLine{}
 	for i, line := range strings.Split(strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(text), "\n") {
 		line = strings.TrimSpace(line)
 		if name, ok := strings.CutPrefix(line, "["); ok {
 			name, _, _ = strings.Cut(name, "]")
 			section = strings.Trim(name, `"`)
-			found = found || section == wanted
-			continue
+			sections[section] = slices.Clip(sections[section]) // an empty section exists too
+		} else if line != "" && line[0] != '#' && line[0] != ';' {
+			sections[section] = append(sections[section], settingsLine{i + 1, line})
 		}
-		if section != wanted || line == "" || line[0] == '#' || line[0] == ';' {
-			continue
-		}
-		at := strings.IndexAny(line, "=:")
-		key, value := strings.TrimSpace(line[:max(at, 0)]), strings.TrimSpace(line[at+1:])
-		if fileKeys[key] == "" && !slices.ContainsFunc(known, func(p parameter) bool { return p.key == key }) {
-			return fmt.Errorf("line %d: unknown setting %q; correct or remove it", i+1, key)
-		}
-		if key != "password" && unquote(value) == value { // a comment may follow
-			value, _, _ = strings.Cut(value, " #")
-			value = strings.TrimSpace(value)
-		}
-		c.setDefault(cmp.Or(fileKeys[key], key), unquote(value))
 	}
-	if !found {
+	own, found := sections[wanted]
+	switch {
+	case !found && wanted != "default":
 		return fmt.Errorf("the section %q, which --node names, is missing", wanted)
+	case !found && sections[inherited] != nil:
+		c.warn("as in version 1, the section [DEFAULT] has no effect, because the settings file has no section [default]")
+		return nil
 	}
+	known := parameters(version1().options + " " + version2().options)
+	for _, line := range slices.Concat(own, sections[inherited]) {
+		if err := c.readSetting(line.text, known); err != nil {
+			return fmt.Errorf("line %d: %w", line.number, err)
+		}
+	}
+	return nil
+}
+
+// readSetting sets the option of a line, unless it is set.
+func (c *call) readSetting(line string, known []parameter) error {
+	at := strings.IndexAny(line, "=:")
+	key, value := strings.ToLower(strings.TrimSpace(line[:max(at, 0)])), strings.TrimSpace(line[at+1:])
+	if fileKeys[key] == "" && !slices.ContainsFunc(known, func(p parameter) bool { return p.key == key }) {
+		return fmt.Errorf("unknown setting %q; correct or remove it", key)
+	}
+	if key != "password" && unquote(value) == value { // a comment may follow
+		value, _, _ = strings.Cut(value, " #")
+		value = strings.TrimSpace(value)
+	}
+	c.setDefault(cmp.Or(fileKeys[key], key), unquote(value))
+	c.version2TLS = c.version2TLS || key == "tls" || key == "scheme"
 	return nil
 }
 
@@ -126,7 +149,7 @@ func (c *call) baseURL() (string, error) {
 	if c.isOn("ssl") {
 		scheme = "https"
 	}
-	if scheme == "https" && c.version == 2 {
+	if scheme == "https" && (c.version == 2 || c.version2TLS) {
 		port = "15671"
 	}
 	c.setDefault("hostname", "localhost")

@@ -32,6 +32,9 @@ type call struct {
 	ctx       context.Context
 	api       *adminapi.Client
 	outputErr error // of the first write that failed
+	// version2TLS is true if a key or a variable that only version 2 has decides on TLS. That version's
+	// default port then applies to every command.
+	version2TLS bool
 }
 
 // Main runs a command line, and returns the exit status.

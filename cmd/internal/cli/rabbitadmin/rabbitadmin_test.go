@@ -161,6 +161,44 @@ func TestSettingsFile(t *testing.T) {
 	}
 }
 
+func TestSectionsInheritDEFAULT(t *testing.T) {
+	for text, want := range map[string]string{
+		"[DEFAULT]\nvhost = shop\n[default]\nUsername = a":                 "a:guest DELETE /api/queues/shop/",
+		"[DEFAULT]\nvhost = shop\nPASSWORD = b #c\n[default]\nvhost = own": "guest:b #c DELETE /api/queues/own/",
+		"[default]\nvhost = own\n[DEFAULT]\nvhost = shop":                  "guest:guest DELETE /api/queues/own/",
+		"[DEFAULT]\nvhost = shop":                                          "guest:guest DELETE /api/queues/%2F/",
+	} {
+		m := newMock(t, plain, http.StatusOK, "")
+		m.write(t, ".rabbitmqadmin.conf", []byte(text))
+		_, output, got := m.run("delete queue name=a")
+		if !strings.HasPrefix(got, want) || strings.Contains(output, "[DEFAULT]") == strings.Contains(text, "[default]") {
+			t.Errorf("%q: sent %q with %q, want %q", text, got, output, want)
+		}
+	}
+}
+
+func TestDefaultPortForTLS(t *testing.T) {
+	for _, c := range []struct{ file, variable, want string }{
+		{"tls = true", "", "https://localhost:15671"},
+		{"", "true", "https://localhost:15671"},
+		{"tls = true\nport = 443", "", "https://localhost:443"},
+		{"tls = false", "", "http://localhost:15672"},
+		{"ssl = True", "", "https://localhost:15672"},
+	} {
+		home := &mock{home: t.TempDir()}
+		home.write(t, ".rabbitmqadmin.conf", []byte("[default]\n"+c.file))
+		env := map[string]string{"HOME": home.home, "RABBITMQADMIN_USE_TLS": c.variable}
+		line, err := parseArgs([]string{"list", "queues"})
+		run := &call{commandLine: line, Env: Env{Getenv: func(name string) string { return env[name] }}}
+		if err != nil || run.completeOptions() != nil {
+			t.Fatalf("%+v is refused", c)
+		}
+		if got, _ := run.baseURL(); got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
 func TestTLS(t *testing.T) {
 	m := newMock(t, (*httptest.Server).StartTLS, http.StatusOK, "[]")
 	ca := m.write(t, "ca.pem", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: m.Certificate().Raw}))
@@ -183,12 +221,12 @@ func TestTLS(t *testing.T) {
 func FuzzCommandLine(f *testing.F) {
 	for _, lines := range []map[string]string{requests, mistakes} {
 		for line := range lines {
-			f.Add(line, settings)
+			f.Add(line, settings+"[DEFAULT]\nPort: 1\n")
 		}
 	}
 	f.Fuzz(func(t *testing.T, line, file string) {
 		l, err := parseArgs(strings.Split(line, " "))
-		c := &call{commandLine: l}
+		c := &call{commandLine: l, Env: Env{Err: io.Discard}}
 		if err != nil || !l.hasCommand() || c.readSettings(file) != nil {
 			return
 		}
