@@ -6,6 +6,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // overviewStatistics returns the overview's counters, queue lengths and rates.
@@ -73,6 +74,13 @@ func (c *call) replicas() (r replicas) {
 	return r
 }
 
+// isNegative reports whether a field of an encoded table is an integer below zero.
+func isNegative(table amqp091.Table, name string) bool {
+	v, _ := table.Lookup(name)
+	n, ok := v.Int()
+	return ok && n < 0
+}
+
 // addQueueStatistics adds to a queue's object the fields that disable_stats leaves out. See
 // drainObject for showKeys.
 func (c *call) addQueueStatistics(o object, q *broker.QueueRow, w *figureWriter, nodes replicas, showKeys func() bool) error {
@@ -89,6 +97,8 @@ func (c *call) addQueueStatistics(o object, q *broker.QueueRow, w *figureWriter,
 	o["consumers"], o["consumer_capacity"], o["consumer_utilisation"] = q.Consumers, capacity, capacity
 	if s.Usage.DeliveryLimit >= 0 {
 		o["delivery_limit"] = s.Usage.DeliveryLimit
+	} else if !isStream(q) && (isNegative(q.Arguments, "x-delivery-limit") || isNegative(q.Definition, "delivery-limit")) {
+		o["delivery_limit"] = "unlimited" // NServiceBus needs this for its own policy, and no field without one
 	}
 	o["leader"], o["members"], o["online"] = o["node"], nodes.members, nodes.online
 	if isStream(q) {

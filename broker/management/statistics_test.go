@@ -139,6 +139,22 @@ func TestBacklogIsDescribed(t *testing.T) {
 	})
 }
 
+func TestDeliveryLimitIsReported(t *testing.T) {
+	observe(t, func(t *testing.T, o observed) {
+		ch := o.amqp("/").Channel(1)
+		for name, limit := range map[string]amqp091.Map{"none": {}, "policy": {},
+			"argument": {"x-delivery-limit": -1}, "policy and argument": {"x-delivery-limit": 5}} {
+			limit["x-queue-type"] = "quorum"
+			ch.Declare(&amqp091.QueueDeclare{Queue: name, Durable: true, Arguments: amqptest.Table(t, limit)})
+		}
+		o.api.Must(http.MethodPut, "/api/policies/%2F/p", `{"pattern": "^policy", "definition": {"delivery-limit": -1}}`)
+		o.get("queues/%2F/none").expect(`!delivery_limit`)
+		o.get("queues/%2F/policy").expect(`delivery_limit="unlimited"`)
+		o.get("queues/%2F/argument").expect(`delivery_limit="unlimited"`)
+		o.get("queues/%2F/policy%20and%20argument").expect(`delivery_limit=5`)
+	})
+}
+
 func TestAMQPOutcomesAreCounted(t *testing.T) {
 	const outcomes = `$.get=2 $.get_no_ack=1 $.get_empty=1 $.redeliver=1 $.ack=1 $.deliver=0 $.deliver_no_ack=1
 		$.deliver_get=4 `

@@ -52,6 +52,7 @@ export function settings(queue) {
   const { vhost, owner_pid_details: owner, effective_policy_definition: definition } = queue;
   const features = featureBadges(queue);
   const policies = userPolicies(queue);
+  const limit = queue.delivery_limit;
   return section(
     'Settings',
     facts([
@@ -64,7 +65,7 @@ export function settings(queue) {
       ['Effective policy', Object.keys(definition).length > 0 && keyValues(definition)],
       ['Ignored keys', queue.ignored_policy_keys && keyValues(queue.ignored_policy_keys)],
       ['Matching but displaced', policyLinks(vhost, queue.displaced_policies ?? [])],
-      ['Delivery limit', queue.delivery_limit !== undefined && count(queue.delivery_limit)],
+      ['Delivery limit', limit === 'unlimited' ? 'Unlimited' : limit !== undefined && count(limit)],
     ]),
   );
 }

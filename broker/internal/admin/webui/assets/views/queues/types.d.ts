@@ -122,7 +122,7 @@ export interface Queue extends QueueRow {
   messages_dlx: number;
   memory: number;
   consumer_details: Consumer[];
-  delivery_limit?: number;
+  delivery_limit?: number | 'unlimited';
   /** Unix time in seconds. */
   head_message_timestamp?: number;
   idle_since?: string;
