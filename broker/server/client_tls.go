@@ -2,11 +2,15 @@ package server
 
 import (
 	"cmp"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
+	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/socket/certname"
 	"github.com/warrenmq/warren/broker/internal/socket/tlsconfig"
@@ -38,6 +42,9 @@ type ClientTLS struct {
 	MinVersion    uint16 // as in crypto/tls; never below TLS 1.2
 	// MaxClientChain, unless 0, limits the certificates in a client's chain, including the trusted CA.
 	MaxClientChain int
+	// PortClientCerts overrides ClientCerts for the ports of some protocols: native, amqps, mqtts, stomps,
+	// web-mqtts, web-stomps, https or metrics-tls. The last two include the ports that detect TLS.
+	PortClientCerts map[string]ClientCerts
 }
 
 // ClientTLSMode tells whether clients use TLS.
@@ -59,6 +66,12 @@ const (
 	ClientCertsOptional ClientCerts = "optional" // one that a client presents must be valid
 	ClientCertsRequired ClientCerts = "required" // the handshake fails without a valid one
 )
+
+var clientAuth = map[ClientCerts]tls.ClientAuthType{ClientCertsNone: tls.NoClientCert,
+	ClientCertsOptional: tls.VerifyClientCertIfGiven, ClientCertsRequired: tls.RequireAndVerifyClientCert}
+
+// tlsProtocols lists the keys of ClientTLS.PortClientCerts.
+var tlsProtocols = []string{"native", "amqps", "mqtts", "stomps", "web-mqtts", "web-stomps", "https", "metrics-tls"}
 
 // CertificateName selects the part of a client certificate that is the user name.
 type CertificateName string
@@ -109,7 +122,7 @@ func (c ClientTLS) load(log *slog.Logger) (store *tlsconfig.Store, flag string, 
 		return nil, flag, err
 	}
 	files := tlsconfig.Files{Cert: c.CertFile, Key: c.KeyFile, Password: c.KeyPasswordFile, CA: c.ClientCAFile}
-	if c.ClientCerts == ClientCertsNone {
+	if c.ClientCerts == ClientCertsNone && !c.somePortAsks() {
 		files.Use = tlsconfig.ServeOnly
 	}
 	store, err = tlsconfig.Load(files, log)
@@ -119,7 +132,30 @@ func (c ClientTLS) load(log *slog.Logger) (store *tlsconfig.Store, flag string, 
 	return store, flag, err
 }
 
+// somePortAsks reports whether PortClientCerts makes a port ask for certificates.
+func (c ClientTLS) somePortAsks() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(c.PortClientCerts)), func(m ClientCerts) bool { return m != ClientCertsNone })
+}
+
+func (c ClientTLS) checkPorts() error {
+	for _, protocol := range slices.Sorted(maps.Keys(c.PortClientCerts)) {
+		if !slices.Contains(tlsProtocols, protocol) {
+			return fmt.Errorf("the protocol %q must be one of %s", protocol, strings.Join(tlsProtocols, ", "))
+		}
+		if _, known := clientAuth[c.PortClientCerts[protocol]]; !known {
+			return fmt.Errorf("write %[1]s=none, %[1]s=optional or %[1]s=required", protocol)
+		}
+	}
+	if c.somePortAsks() && c.ClientCAFile == "" && c.Mode != ClientTLSOff {
+		return errors.New("needs --tls-client-ca to ask for certificates")
+	}
+	return nil
+}
+
 func (c ClientTLS) checkFields() (flag string, err error) {
+	if err := c.checkPorts(); err != nil {
+		return "tls-port-client-certs", err
+	}
 	asksForCerts := c.ClientCerts == ClientCertsOptional || c.ClientCerts == ClientCertsRequired
 	switch mode := c.mode(); {
 	case mode != ClientTLSOff && mode != ClientTLSAllow && mode != ClientTLSRequire:

@@ -278,6 +278,31 @@ func TestCertificateLoginThroughEveryNode(t *testing.T) {
 	})
 }
 
+func TestPortsTreatClientCertificatesDifferently(t *testing.T) {
+	ca := tlstest.NewCA(t, "ca")
+	anonymous := route{t: t, dial: dialTCP, tls: ca.Client()}
+	known, stranger := anonymous, anonymous
+	known.tls = ca.Client(ca.Issue(t, "app"))
+	stranger.tls = ca.Client(tlstest.NewCA(t, "other").Issue(t, "app"))
+	for general, ports := range map[server.ClientCerts]map[string]server.ClientCerts{
+		server.ClientCertsRequired: {"https": server.ClientCertsNone, "native": server.ClientCertsOptional},
+		server.ClientCertsNone:     {"amqps": server.ClientCertsRequired, "native": server.ClientCertsOptional},
+	} {
+		c := clientTLS(t, ca, "")
+		c.ClientCerts, c.PortClientCerts = general, ports
+		s, _ := startOnLoopback(t, c)
+		_, err := known.amqp(s.AMQPSAddr())
+		succeed(t, err)
+		if _, err := anonymous.amqp(s.AMQPSAddr()); err == nil {
+			t.Errorf("%s: AMQP serves a client without a certificate", general)
+		}
+		_, err = anonymous.native(s.NativeAddr())
+		succeed(t, err)
+		expectText(t, anonymous.get(s.HTTPAddr(), "/api/whoami"), "200 OK")
+		expectText(t, stranger.get(s.HTTPAddr(), "/api/whoami"), "200 OK")
+	}
+}
+
 func TestBothSpellingsOfASubjectLogIn(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		ca, log := tlstest.NewCA(t, "ca"), new(nodetest.Log)

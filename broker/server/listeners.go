@@ -97,7 +97,7 @@ func (s *Server) listenFurther(l Listener) (*listener.Listener, error) {
 		return nil, err
 	}
 	spec := l.spec()
-	rules := s.ports.rules(&spec, s.ports.secure, s.config.ClientTLS.mode() == ClientTLSRequire)
+	rules := s.ports.rules(&spec, s.ports.secureFor(l.Protocol, s.config.ClientTLS), s.config.ClientTLS.mode() == ClientTLSRequire)
 	rules.AnyOrigin = strings.HasPrefix(l.Protocol, "web-") && len(s.config.WebSocketOrigins) == 0
 	return s.listen(&spec, l.Addr, rules, "address")
 }

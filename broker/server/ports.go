@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,13 +62,23 @@ func (s *Server) openPorts() error {
 			continue
 		}
 		spec := &portTable[id]
-		l, err := s.listen(spec, address, p.rules(spec, p.secure, c.mode() == ClientTLSRequire), "--"+spec.name+"-addr")
+		l, err := s.listen(spec, address, p.rules(spec, p.secureFor(spec.name, c), c.mode() == ClientTLSRequire), "--"+spec.name+"-addr")
 		if err != nil {
 			return err
 		}
 		p.listeners[id], p.bound[id] = l, l.Addr().String()
 	}
 	return s.SetListeners(s.config.Listeners)
+}
+
+// secureFor returns what runs the handshakes of a port or a Listener, or nil if TLS is off.
+func (p *clientPorts) secureFor(protocol string, c ClientTLS) *listener.TLS {
+	protocol = cmp.Or(map[string]string{"http": "https", "metrics": "metrics-tls"}[protocol], protocol)
+	mode := cmp.Or(c.PortClientCerts[protocol], c.ClientCerts)
+	if p.secure == nil || mode == "" {
+		return p.secure
+	}
+	return p.secure.WithClientAuth(clientAuth[mode])
 }
 
 // rules returns how a port treats clients with and without TLS. secure is nil if TLS is off.

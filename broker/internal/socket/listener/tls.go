@@ -36,9 +36,9 @@ type TLS struct {
 	MinVersion uint16
 	MaxChain   int // certificates of a client, including the trusted CA
 
-	store    *tlsconfig.Store
-	required bool
-	user     UserFunc
+	store *tlsconfig.Store
+	auth  tls.ClientAuthType // applies if the store has CAs
+	user  UserFunc
 	// computing is a semaphore for handshakes that are not waiting for their client. Without it,
 	// thousands of reconnecting clients would delay Raft's heartbeats.
 	computing chan struct{}
@@ -51,8 +51,19 @@ type TLS struct {
 // NewTLS returns a TLS that presents the store's certificate. If the store has CAs, clients are
 // asked for a certificate from one of them, which is optional unless required is set.
 func NewTLS(store *tlsconfig.Store, required bool, user UserFunc) *TLS {
-	return &TLS{store: store, required: required, user: user,
+	t := &TLS{store: store, auth: tls.VerifyClientCertIfGiven, user: user,
 		computing: make(chan struct{}, runtime.GOMAXPROCS(0))}
+	if required {
+		t.auth = tls.RequireAndVerifyClientCert
+	}
+	return t
+}
+
+// WithClientAuth returns a TLS that treats clients' certificates in another way. The two share their
+// files and limits, but no session.
+func (t *TLS) WithClientAuth(auth tls.ClientAuthType) *TLS {
+	return &TLS{MinVersion: t.MinVersion, MaxChain: t.MaxChain, store: t.store, auth: auth, user: t.user,
+		computing: t.computing}
 }
 
 // current returns the configuration for the store's current files. Each configuration has its own
@@ -66,12 +77,8 @@ func (t *TLS) current() *tls.Config {
 	}
 	t.cert, t.config = cert, &tls.Config{Certificates: []tls.Certificate{*cert}, ClientCAs: roots,
 		MinVersion: max(t.MinVersion, tls.VersionTLS12), VerifyConnection: t.checkChain, DynamicRecordSizingDisabled: true}
-	switch {
-	case roots == nil: // verifying would use the system's CAs
-	case t.required:
-		t.config.ClientAuth = tls.RequireAndVerifyClientCert
-	default:
-		t.config.ClientAuth = tls.VerifyClientCertIfGiven
+	if roots != nil { // otherwise verifying would use the system's CAs
+		t.config.ClientAuth = t.auth
 	}
 	return t.config
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/server"
 )
@@ -32,6 +33,8 @@ type ClientTLS struct {
 	AMQPSAddr      string `name:"amqps-addr" env:"WARREN_AMQPS_ADDR" placeholder:"HOST:PORT" group:"TLS" help:"Listen address for AMQP over TLS, or none; the native and HTTP ports detect TLS. Defaults to the host of --amqp-addr with port 5671, or with its port plus 20000 if that is not 5672."`
 	TLSClientCerts string `name:"tls-client-certs" env:"WARREN_TLS_CLIENT_CERTS" values:"none,optional,required" placeholder:"MODE" group:"TLS" help:"Whether TLS clients present a certificate: none, optional or required. Defaults to optional if the node has a client CA."`
 	TLSUserFrom    string `name:"tls-user-from" env:"WARREN_TLS_USER_FROM" values:"common-name,distinguished-name,dns,email,uri,other-name" default:"common-name" group:"TLS" help:"Part of a client certificate that is the user name for SASL EXTERNAL: common-name, distinguished-name, or an alternative name of type dns, email, uri or other-name."`
+
+	TLSPortClientCerts []string `name:"tls-port-client-certs" env:"WARREN_TLS_PORT_CLIENT_CERTS" sep:"," placeholder:"PROTOCOL=MODE" group:"TLS" help:"Comma-separated exceptions to --tls-client-certs, such as https=none,metrics-tls=none. The protocols are native, amqps, mqtts, stomps, web-mqtts, web-stomps, https and metrics-tls."`
 
 	TLSMinVersion      string `name:"tls-min-version" env:"WARREN_TLS_MIN_VERSION" values:"tls1.2,tls1.3" default:"tls1.2" group:"TLS" help:"Oldest version of TLS that clients may use: tls1.2 or tls1.3."`
 	TLSClientDepth     Count  `name:"tls-client-depth" env:"WARREN_TLS_CLIENT_DEPTH" default:"100" group:"TLS" help:"Maximum number of intermediate CAs between a client's certificate and a CA in --tls-client-ca."`
@@ -99,6 +102,16 @@ func (s *Serve) clientTLS() server.ClientTLS {
 		AMQPSAddr: listenAddress(cmp.Or(s.AMQPSAddr, defaultAMQPSAddr(s.AMQPAddr))), MaxClientChain: s.TLSClientDepth.N + 2}
 	if s.TLSMinVersion == "tls1.3" {
 		c.MinVersion = tls.VersionTLS13
+	}
+	for _, item := range trimEach(s.TLSPortClientCerts) {
+		if item == "" {
+			continue
+		}
+		if c.PortClientCerts == nil {
+			c.PortClientCerts = map[string]server.ClientCerts{}
+		}
+		protocol, mode, _ := strings.Cut(strings.ToLower(item), "=")
+		c.PortClientCerts[strings.TrimSpace(protocol)] = server.ClientCerts(strings.TrimSpace(mode))
 	}
 	if s.TLSDir != "" {
 		c.CertFile = cmp.Or(c.CertFile, filepath.Join(s.TLSDir, "cert.pem"))
