@@ -34,16 +34,28 @@ func oauthRules() []rule {
 				t.set("oauth-audience-claim", "none", e)
 			}
 		}},
-		{aliasPrefix + "*", "`--oauth-scope-aliases`", func(t *translator, e entry) {
-			name := strings.TrimPrefix(e.key, aliasPrefix)
-			if index, ok := strings.CutSuffix(e.key, ".scope"); ok {
-				name = t.text(index+".alias", name)
-			}
-			if !strings.HasSuffix(e.key, ".alias") {
-				t.add("oauth-scope-aliases", name+"="+e.value, e)
-			}
-		}},
+		{aliasPrefix + "*", "`--oauth-scope-aliases`", (*translator).scopeAlias},
 		refused(p+"*", see),
+	}
+}
+
+// scopeAlias translates NAME = SCOPES, or the pair N.alias = NAME and N.scope = SCOPES.
+func (t *translator) scopeAlias(e entry) {
+	name := strings.TrimPrefix(e.key, aliasPrefix)
+	if index, ok := strings.CutSuffix(e.key, ".scope"); ok {
+		name = t.text(index+".alias", "")
+	}
+	// The flag's value is split at commas that follow no backslash, and at its last equals sign.
+	switch {
+	case strings.HasSuffix(e.key, ".alias"):
+	case name == "":
+		t.doubt(e, "needs the name of its alias, in the key that ends with .alias")
+	case name != strings.TrimSpace(name) || strings.Contains(name, `\,`):
+		t.doubt(e, "the name of an alias cannot begin or end with a space, or have a backslash before a comma")
+	case strings.Contains(e.value, "=") || strings.Contains(e.value+",", `\,`):
+		t.doubt(e, "write an equals sign in a scope as %3D, and a backslash as %5C")
+	default:
+		t.add("oauth-scope-aliases", name+"="+e.value, e)
 	}
 }
 

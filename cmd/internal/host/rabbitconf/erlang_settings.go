@@ -135,9 +135,13 @@ func (s *erlangSettings) convert(key string, v term) bool {
 		return false
 	case isPair && first == "encrypted":
 		return s.put(key, "encrypted:", v)
+	case matches(namedKeys, key):
+		return s.doubt(key, v, "the name of a setting cannot have a dot in Erlang's syntax; put a list or a map in the setting")
+	case empty && matches("default_user default_pass default_permissions.*", key): // its default would allow more
+		return s.doubt(key, v, `must have the form <<"TEXT">>`)
 	case matches("auth_ldap.*_query auth_ldap.tag_queries", key):
 		return s.put(strings.Replace(key, ".", ".queries.", 1), "", v)
-	case empty && matches("*listeners.tcp *listeners.ssl loopback_users", key):
+	case empty && matches("*listeners.tcp *listeners.ssl loopback_users stomp.default_user anonymous_login_*", key):
 		return s.put(key, "none", v)
 	case empty && matches("web_*.tcp", key):
 		return s.put(key+".listener", "none", v)
@@ -169,6 +173,8 @@ func (s *erlangSettings) convert(key string, v term) bool {
 		return s.put(key, v.items[0].text+"."+v.items[1].text+"."+v.items[2].text+"."+v.items[3].text, v)
 	case v.kind == tupleTerm:
 		return key == erlangNames["cluster_nodes"] && len(v.items) == 2 && s.convert(key, v.items[0])
+	case matches(namingKeys, key):
+		return s.convertNames(key, v.items)
 	}
 	for n, item := range v.items {
 		if !s.convertItem(key, n, item) {
@@ -181,8 +187,6 @@ func (s *erlangSettings) convert(key string, v term) bool {
 // convertItem is like convert, for an item of a list.
 func (s *erlangSettings) convertItem(key string, n int, item term) bool {
 	switch name, value, isPair := item.pair(); {
-	case key == "loopback_users", key == "default_user_tags":
-		return item.isScalar() && s.put(key+"."+item.text, "true", item)
 	case key == "default_permissions":
 		return n < 3 && s.convert(key+"."+[]string{"configure", "write", "read"}[n], item)
 	case isPair && !matches("*listeners.tcp *listeners.ssl auth_backends", key):

@@ -8,6 +8,12 @@ import (
 
 func inRabbit(settings string) string { return "[{rabbit, [\n" + settings + "]}]." }
 
+// withAliases returns the settings for OAuth 2, with the given value of scope_aliases on line 3.
+func withAliases(value string) string {
+	return "[{rabbit, [{auth_backends, [rabbit_auth_backend_internal, rabbit_auth_backend_oauth2]}]},\n" +
+		`{rabbitmq_auth_backend_oauth2, [{resource_server_id, <<"mq">>},` + "\n{scope_aliases, " + value + "}]}]."
+}
+
 var erlangExamples = []struct{ text, want string }{
 	{inRabbit("{consumer_timeout, undefined}"), "consumer-timeout=0s\n"},
 	{"\ufeff%% é\r\n[ {'Rabbit' , [{HEARTBEAT, 1_0}]} % c\r\n].\r\n", "amqp-heartbeat=10s\n"},
@@ -30,6 +36,13 @@ var erlangExamples = []struct{ text, want string }{
 	{inRabbit("{permit_deprecated_features, #{a => true}}"), "note: advanced.config:2: permit_deprecated_features: ignored"},
 	{"[{kernel, [{inet_dist_listen_min, 1}]}].", "note: advanced.config:1: kernel.inet_dist_listen_min: ignored"},
 	{`[{rabbitmq_stomp, [{default_user, [{login, "u"}, {passcode, "hunter2"}]}]}].`, "stomp-default-user=u\n"},
+	{"[{rabbitmq_stomp, [{default_user, []}]}].", "stomp-anonymous"},
+	{inRabbit(`{loopback_users, [<<"a\\.b">>]}`), `loopback-users=a\.b` + "\n"},
+	{withAliases(`#{<<"admin">> => [<<"mq.read:*/*">>, <<"mq.tag:management">>]}`), "oauth-scope-aliases=admin=mq.read:*/* mq.tag:management\n"},
+	{withAliases(`#{<<"api://mq/Read.All">> => [<<"r">>], <<"CN=a,O=b">> => <<"w">>}`), "oauth-scope-aliases=api://mq/Read.All=r,CN=a,O=b=w\n"},
+	{withAliases(`#{<<"a.alias">> => <<"b">>, <<"a.scope">> => <<"s">>}`), "oauth-scope-aliases=a.alias=b,a.scope=s\n"},
+	{withAliases(`#{<<"ssl_config">> => <<"r">>, <<"D\\.x">> => <<"w">>}`), `oauth-scope-aliases=ssl_config=r,D\.x=w` + "\n"},
+	{withAliases(`#{<<"a">> => [<<"r">>, <<"w">>], <<"b">> => [], <<"a">> => [<<"c">>]}`), "oauth-scope-aliases=a=c\n"},
 
 	{inRabbit("{auth_mechanisms, []}"), "error: advanced.config:2: auth_mechanisms"},
 	{inRabbit("{auth_backends, [rabbit_auth_backend_amqp]}"), "error: advanced.config:2: auth_backends.1"},
@@ -53,6 +66,49 @@ func TestAdvancedConfig(t *testing.T) {
 	for _, c := range erlangExamples {
 		expect(t, c.text, files{"advanced.config": c.text}.translate(t, RabbitMQServer), c.want)
 	}
+}
+
+// Release 0.5.0 started with each of these, and took a part of the value for a name.
+func TestUnsureValuesGrantNothing(t *testing.T) {
+	const issuer = `[{rabbit, [{auth_backends, [rabbit_auth_backend_internal, rabbit_auth_backend_oauth2]}]},
+		{rabbitmq_auth_backend_oauth2, [{resource_server_id, <<"mq">>}, {issuer, <<"https://i">>}, `
+	for _, c := range []struct{ text, key string }{
+		{withAliases(`[<<"GRANT">>]`), "scope_aliases"},
+		{withAliases(`[[{alias, <<"a">>}, {scope, <<"GRANT">>}]]`), "scope_aliases"},
+		{withAliases(`#{<<"a">> => #{<<"b">> => <<"GRANT">>}}`), "scope_aliases"},
+		{withAliases(`#{<<"a">> => [[<<"GRANT">>]]}`), "scope_aliases"},
+		{withAliases(`#{<<"a">> => [<<"mq.read:a/b GRANT">>]}`), "scope_aliases"},
+		{withAliases(`#{<<"a">> => [<<"b=GRANT">>]}`), "scope_aliases"},
+		{withAliases(`#{<<"a ">> => [<<"GRANT">>]}`), "scope_aliases"},
+		{withAliases(`#{<<"a=s\\,b">> => [<<"GRANT">>]}`), "scope_aliases"},
+		{issuer + `{'scope_aliases.a', [<<"GRANT">>]}]}].`, "scope_aliases"},
+		{issuer + `{discovery_endpoint_params, [<<"GRANT">>]}]}].`, "discovery_endpoint_params"},
+		{issuer + `{discovery_endpoint_params, [{a, [<<"GRANT">>]}]}]}].`, "discovery_endpoint_params"},
+		{inRabbit("{default_user_tags, ['a,GRANT']}"), "default_user_tags"},
+		{inRabbit(`{default_permissions, [[], <<>>, <<>>]}`), "default_permissions.configure"},
+		{inRabbit("{default_pass, []}"), "default_pass"},
+	} {
+		site := files{"advanced.config": c.text}
+		refusal := regexp.MustCompile(`error: advanced.config:\d: \S*` + c.key)
+		if got := site.translate(t, RabbitMQServer, "WARREN_DATA_DIR="+t.TempDir()); !refusal.MatchString(got) {
+			t.Errorf("%s: an empty node does not refuse %s:\n%s", c.text, c.key, got)
+		}
+		data := "WARREN_DATA_DIR=" + files{"identity": ""}.write(t)
+		if got := site.translate(t, WarrenServe, data); !refusal.MatchString(got) {
+			t.Errorf("%s: convert-config does not refuse %s:\n%s", c.text, c.key, got)
+		}
+		got := site.translate(t, RabbitMQServer, data)
+		if expect(t, c.text, got, "the node runs without this value"); strings.Contains(got, "GRANT") {
+			t.Errorf("%s: a node with data uses the value:\n%s", c.text, got)
+		}
+	}
+}
+
+func TestUnsureAliasLeavesTheOthers(t *testing.T) {
+	site := files{"rabbitmq.conf": "auth_oauth2.scope_aliases.replaced = r",
+		"advanced.config": withAliases(`#{<<"a">> => [[]], <<"b">> => [<<"w">>]}`)}
+	got := site.translate(t, RabbitMQServer, "WARREN_DATA_DIR="+files{"identity": ""}.write(t))
+	expect(t, "two aliases", got, "oauth-scope-aliases=b=w\n")
 }
 
 func TestPrecedenceOfErlangSettings(t *testing.T) {

@@ -60,8 +60,9 @@ func expect(t *testing.T, input, got, want string) {
 }
 
 const (
-	withTLS  = "listeners.ssl.1 = 5671\nssl_options.certfile = c\nssl_options.cacertfile = ca\n"
-	withLDAP = "auth_backends.1 = internal\nauth_backends.2.authn = ldap\nauth_backends.2.authz = internal\nauth_ldap.servers.1 = dc\n"
+	withTLS   = "listeners.ssl.1 = 5671\nssl_options.certfile = c\nssl_options.cacertfile = ca\n"
+	withOAuth = "auth_backends.1 = internal\nauth_backends.2 = oauth2\nauth_oauth2.resource_server_id = mq\n"
+	withLDAP  = "auth_backends.1 = internal\nauth_backends.2.authn = ldap\nauth_backends.2.authz = internal\nauth_ldap.servers.1 = dc\n"
 )
 
 var examples = map[string]string{
@@ -96,6 +97,8 @@ var examples = map[string]string{
 	"auth_mechanisms.1 = EXTERNAL":                                  "refuse-logins=password,anonymous,mqtt-certificate,stomp-certificate,guest-password\n",
 	"anonymous_login_user = none":                                   "refuse-logins=certificate,anonymous,mqtt-certificate,mqtt-anonymous,stomp-certificate\n",
 	"load_definitions = d\ndefault_user = guest":                    `"users":[]`,
+
+	withOAuth + "auth_oauth2.scope_aliases.1.scope = s": "error: rabbitmq.conf:4: auth_oauth2.scope_aliases.1.scope: needs",
 
 	withTLS: "tls-client-certs=none\n",
 	withTLS + "ssl_options.verify = verify_peer":                                                "tls-client-certs=required\n",

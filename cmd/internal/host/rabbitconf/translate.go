@@ -14,6 +14,14 @@ import (
 type Note struct {
 	Where, Key, Reason string // Key may be ""
 	Fatal              bool   // a node must not start without the setting
+
+	unsure bool // see unsureNote
+}
+
+// unsureNote refuses a value that could grant a right by mistake, and that the caller leaves out. Released
+// versions start with such values, so a node that has data only warns.
+func unsureNote(e entry, reason string) Note {
+	return Note{Where: e.where, Key: e.key, Reason: reason, Fatal: true, unsure: true}
 }
 
 func (n Note) String() string {
@@ -102,6 +110,9 @@ func (c *Config) Translate(target Target, plugins []string, memory uint64) Trans
 	t.watermarks()
 	for i, n := range t.Notes {
 		t.Notes[i].Fatal = n.Fatal && !t.isOptionalArgument(n.Where)
+		if n.unsure && target == RabbitMQServer && holdsWarren(t.site.DataDir()) {
+			t.Notes[i].Reason, t.Notes[i].Fatal = n.Reason+"; the node runs without this value", false
+		}
 	}
 	return t.Translation
 }
@@ -196,3 +207,5 @@ func (t *translator) note(e entry, reason string) {
 func (t *translator) refuse(e entry, reason string) {
 	t.Notes = append(t.Notes, Note{Where: e.where, Key: e.key, Reason: reason, Fatal: true})
 }
+
+func (t *translator) doubt(e entry, reason string) { t.Notes = append(t.Notes, unsureNote(e, reason)) }
