@@ -141,7 +141,7 @@ func (t *translator) confineGuest() {
 		host, _, _ := net.SplitHostPort(p.address)
 		switch ip := net.ParseIP(host); {
 		case matches("http* metrics*", p.protocol),
-			p.secure && slices.Contains(t.Settings["tls-client-certs"].Values, "required"),
+			p.secure && t.requiresCertificate(p.protocol),
 			onlyLoopback && ip != nil && !ip.IsLoopback() && !ip.IsUnspecified():
 			return false
 		}

@@ -60,9 +60,10 @@ func expect(t *testing.T, input, got, want string) {
 }
 
 const (
-	withTLS   = "listeners.ssl.1 = 5671\nssl_options.certfile = c\nssl_options.cacertfile = ca\n"
-	withOAuth = "auth_backends.1 = internal\nauth_backends.2 = oauth2\nauth_oauth2.resource_server_id = mq\n"
-	withLDAP  = "auth_backends.1 = internal\nauth_backends.2.authn = ldap\nauth_backends.2.authz = internal\nauth_ldap.servers.1 = dc\n"
+	withTLS       = "listeners.ssl.1 = 5671\nssl_options.certfile = c\nssl_options.cacertfile = ca\n"
+	withMutualTLS = withTLS + "ssl_options.verify = verify_peer\n"
+	withOAuth     = "auth_backends.1 = internal\nauth_backends.2 = oauth2\nauth_oauth2.resource_server_id = mq\n"
+	withLDAP      = "auth_backends.1 = internal\nauth_backends.2.authn = ldap\nauth_backends.2.authz = internal\nauth_ldap.servers.1 = dc\n"
 )
 
 var examples = map[string]string{
@@ -99,6 +100,10 @@ var examples = map[string]string{
 	"load_definitions = d\ndefault_user = guest":                    `"users":[]`,
 
 	withOAuth + "auth_oauth2.scope_aliases.1.scope = s": "error: rabbitmq.conf:4: auth_oauth2.scope_aliases.1.scope: needs",
+
+	withMutualTLS + "management.ssl.certfile = c\nprometheus.ssl.certfile = c":                                                "tls-port-client-certs=https=none,metrics-tls=none\n",
+	withMutualTLS + "web_mqtt.ssl.verify = verify_peer\nweb_mqtt.ssl.fail_if_no_peer_cert = false\nweb_mqtt.ssl.certfile = c": "tls-port-client-certs=web-mqtts=optional\n",
+	withTLS + "management.ssl.certfile = c\nmanagement.ssl.verify = verify_peer":                                              "tls-port-client-certs=amqps=none,mqtts=none,stomps=none\n",
 
 	withTLS: "tls-client-certs=none\n",
 	withTLS + "ssl_options.verify = verify_peer":                                                "tls-client-certs=required\n",

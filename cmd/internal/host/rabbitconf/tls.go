@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// tlsPrefixes begin the keys of the listeners' TLS options. Warren has one set of options for all.
+// tlsPrefixes begin the keys of the listeners' TLS options. Apart from the use of client
+// certificates, Warren has one set of options for all.
 var tlsPrefixes = []string{"ssl_options.", "management.ssl.", "management.listener.ssl_opts.", "prometheus.ssl.", "web_mqtt.ssl.",
 	"web_stomp.ssl."}
 
@@ -15,7 +16,7 @@ var tlsPrefixes = []string{"ssl_options.", "management.ssl.", "management.listen
 func tlsRules() []rule {
 	return []rule{
 		{"certfile keyfile cacertfile password", "`--tls-cert`, `--tls-key`, `--tls-client-ca`, `--tls-key-password-file`", nil},
-		{"verify fail_if_no_peer_cert", "`--tls-client-certs`", nil},
+		{"verify fail_if_no_peer_cert", "`--tls-client-certs`, `--tls-port-client-certs`", nil},
 		{"depth", "`--tls-client-depth`", nil},
 		{"versions.*", "`--tls-min-version`", nil},
 		{"honor_cipher_order honor_ecc_order secure_renegotiate client_renegotiation bypass_pem_cache",
@@ -39,7 +40,7 @@ func (t *translator) checkTLSOption(e entry) {
 	}
 }
 
-// tls merges the options of all TLS listeners. Files must agree, and the strictest check applies.
+// tls merges the options of all TLS listeners. Files must agree, and the strictest version and depth apply.
 func (t *translator) tls() {
 	if t.tlsGroups == nil {
 		return
@@ -82,35 +83,84 @@ func (t *translator) common(option string, groups []string) (first entry) {
 	return first
 }
 
+// clientCertModes holds the values of --tls-client-certs, the strictest last.
+var clientCertModes = []string{"none", "optional", "required"}
+
+// clientCertMode returns the strictest use of client certificates among some groups of options.
+func (t *translator) clientCertMode(groups ...string) (mode string, from entry) {
+	strictest := 0
+	for _, prefix := range groups {
+		own, verify := 0, t.entries[prefix+"verify"]
+		if strings.EqualFold(verify.value, "verify_peer") {
+			own = 2 // Erlang's default
+			if strings.EqualFold(t.text(prefix+"fail_if_no_peer_cert", ""), "false") {
+				own = 1
+			}
+		}
+		if own > strictest {
+			strictest, from = own, verify
+		}
+	}
+	return clientCertModes[strictest], from
+}
+
+// tlsPorts names the protocols of --tls-port-client-certs, with the groups of options that they use.
+var tlsPorts = []struct{ protocol, groups string }{
+	{"amqps", "ssl_options."}, {"mqtts", "ssl_options."}, {"stomps", "ssl_options."},
+	{"web-mqtts", "web_mqtt.ssl."}, {"web-stomps", "web_stomp.ssl."},
+	{"https", "management.ssl. management.listener.ssl_opts."}, {"metrics-tls", "prometheus.ssl."},
+}
+
+// portClientCerts sets the strictest mode of the open ports, and an exception for each protocol whose own
+// options ask for less. That includes protocols whose plugins may be enabled later.
+func (t *translator) portClientCerts() {
+	general, from := t.clientCertMode(t.tlsGroups...)
+	t.set("tls-client-certs", general, from)
+	if t.target == RabbitMQServer && t.site.env["WARREN_TLS_CLIENT_CERTS"] != "" { // it applies to all ports
+		return
+	}
+	for _, p := range tlsPorts {
+		groups := slices.DeleteFunc(strings.Fields(p.groups), func(prefix string) bool { return t.below(prefix) == nil })
+		if len(groups) == 0 {
+			continue
+		}
+		mode, from := t.clientCertMode(groups...)
+		if slices.Index(clientCertModes, mode) < slices.Index(clientCertModes, general) {
+			t.add("tls-port-client-certs", p.protocol+"="+mode, from)
+		}
+		if slices.ContainsFunc(groups, func(prefix string) bool { own, _ := t.clientCertMode(prefix); return own != mode }) {
+			t.note(from, "applies to both TLS ports of the management API")
+		}
+	}
+}
+
+// requiresCertificate reports whether the translated settings make a TLS port refuse clients without one.
+func (t *translator) requiresCertificate(protocol string) bool {
+	isException := func(item string) bool { return strings.HasPrefix(item, protocol+"=") }
+	return slices.Contains(t.Settings["tls-client-certs"].Values, "required") &&
+		!slices.ContainsFunc(t.Settings["tls-port-client-certs"].Values, isException)
+}
+
 func (t *translator) clientCertificates() {
 	const defaultDepth = 10 // Erlang's
-	var verifying, requiring []string
+	var verifying []string
 	var depths []uint64
 	for _, prefix := range t.tlsGroups {
-		required := !t.isFalse(prefix + "fail_if_no_peer_cert") // Erlang's default with verify_peer
+		required := !t.isFalse(prefix + "fail_if_no_peer_cert")
 		if t.choice(prefix+"verify", "verify_none", "verify_peer") != "verify_peer" {
 			if e, given := t.entries[prefix+"fail_if_no_peer_cert"]; given && required {
 				t.refuse(e, "needs "+prefix+"verify = verify_peer")
 			}
 			continue
 		}
-		if verifying = append(verifying, prefix); required {
-			requiring = append(requiring, prefix)
-		}
+		verifying = append(verifying, prefix)
 		depths = append(depths, t.number(cmp.Or(t.entries[prefix+"depth"], entry{value: fmt.Sprint(defaultDepth)})))
 	}
+	t.portClientCerts()
 	ca := t.entries[t.tlsGroups[0]+"cacertfile"] // completes the node's own chain
-	t.set("tls-client-certs", "none", entry{})
 	if verifying != nil {
 		ca = t.common("cacertfile", verifying)
-		t.set("tls-client-certs", "optional", t.entries[verifying[0]+"verify"])
 		t.set("tls-client-depth", fmt.Sprint(slices.Min(depths)), t.entries[verifying[0]+"depth"])
-	}
-	if requiring != nil {
-		e := t.entries[requiring[0]+"verify"]
-		if t.set("tls-client-certs", "required", e); len(requiring) < len(t.tlsGroups) {
-			t.note(e, "applies to all TLS ports, so their clients need certificates too")
-		}
 	}
 	if ca.value != "" {
 		t.set("tls-client-ca", ca.value, ca)
