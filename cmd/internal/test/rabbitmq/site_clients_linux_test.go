@@ -121,13 +121,17 @@ func (n *siteNode) secureLogin(config *tls.Config, mechanism amqp.Authentication
 
 // tokenLogin logs in with a token that has the given JSON members.
 func (n *siteNode) tokenLogin(host, claims string) string {
+	return n.login("id:" + n.token(claims) + "@" + host)
+}
+
+func (n *siteNode) token(claims string) string {
 	encode := base64.RawURLEncoding.EncodeToString
 	token := encode([]byte(`{"alg":"RS256","kid":"one"}`)) + "." +
 		encode(fmt.Appendf(nil, `{"sub":"id","exp":%d,%s}`, time.Now().Add(time.Hour).Unix(), claims))
 	digest := sha256.Sum256([]byte(token))
 	signature, err := rsa.SignPKCS1v15(nil, n.issuer, crypto.SHA256, digest[:])
 	must(n.t, err)
-	return n.login("id:" + token + "." + encode(signature) + "@" + host)
+	return token + "." + encode(signature)
 }
 
 // response is an answer over HTTP. It is empty if the port is closed.

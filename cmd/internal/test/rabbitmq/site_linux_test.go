@@ -81,10 +81,11 @@ func (s setup) compare(t *testing.T) {
 	for _, r := range s.rows {
 		settings += r.settings + "\n"
 	}
-	write("rabbitmq.conf", strings.NewReplacer("$ETC", etc, "$CA", authority.CAFile(), "$NODE", authority.NodeDir("rabbit")).Replace(settings))
+	paths := strings.NewReplacer("$ETC", etc, "$CA", authority.CAFile(), "$NODE", authority.NodeDir("rabbit"))
+	write("rabbitmq.conf", paths.Replace(settings))
 	write("enabled_plugins", "["+s.plugins+"].")
 	for name, text := range s.files {
-		write(name, text)
+		write(name, paths.Replace(text))
 	}
 	must(t, os.Symlink(proctest.Binary(t), filepath.Join(etc, "rabbitmq-server")))
 	epmd := exec.Command("epmd") // Erlang would start one that outlives the test

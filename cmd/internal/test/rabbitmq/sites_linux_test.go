@@ -18,6 +18,15 @@ var sites = []setup{
 	{name: "protocols", plugins: "rabbitmq_management,rabbitmq_mqtt,rabbitmq_web_stomp", rows: protocolRows,
 		files: map[string]string{"definitions.json": protocolDefinitions}},
 	{name: "certificates", plugins: "rabbitmq_auth_mechanism_ssl,rabbitmq_mqtt,rabbitmq_stomp", rows: certificateRows},
+	{name: "mutual", plugins: "rabbitmq_management,rabbitmq_prometheus,rabbitmq_mqtt,rabbitmq_stomp,rabbitmq_web_mqtt,rabbitmq_web_stomp",
+		rows: mutualRows, files: map[string]string{"advanced.config": optionalForWebSTOMP}},
+	{name: "console", plugins: "rabbitmq_management,rabbitmq_prometheus,rabbitmq_mqtt", rows: consoleCertificateRows},
+	{name: "aliases", plugins: "rabbitmq_management,rabbitmq_auth_backend_oauth2,rabbitmq_stomp", rows: aliasRows, files: map[string]string{"advanced.config": `
+		[{rabbitmq_stomp, [{default_user, []}]},
+		 {rabbitmq_auth_backend_oauth2, [{scope_aliases, #{
+		   <<"admin">> => [<<"mq.read:*/*">>, <<"mq.write:*/*">>, <<"mq.configure:*/*">>, <<"mq.tag:administrator">>],
+		   <<"api://mq/Read.All">> => [<<"mq.read:*/*">>], <<"CN=dev,O=x">> => <<"mq.read:*/*">>,
+		   <<"twice">> => [<<"mq.read:*/*">>], <<"twice">> => [<<"mq.tag:management">>]}}]}].`}},
 	{name: "tokens", plugins: "rabbitmq_auth_backend_oauth2,rabbitmq_prometheus", rows: tokenRows},
 	{name: "directory", plugins: "rabbitmq_auth_backend_ldap,rabbitmq_web_mqtt,rabbitmq_stomp", rows: directoryRows,
 		env: []string{"WARREN_LDAP_GRANTS=* => configure:*/* write:*/* read:*/*", "WARREN_PROXY_PROTOCOL_FROM=" + remote}},
@@ -92,6 +101,12 @@ var queueRows = []row{
 		}
 		return got
 	}, "ok ok ok 3 ok ok ok 3"},
+	{"negative delivery limit", "", func(n *siteNode) (got string) {
+		got = n.declare(appHome, "endless", nil) +
+			n.http("PUT", appAPI+"policies/home/endless", `{"pattern":"endless","definition":{"delivery-limit":-1}}`).outcome()
+		await(n.t, "the policy", func() bool { return n.get(appAPI+"queues/home/endless").fields("delivery-limit") == "-1 " })
+		return got + n.get(appAPI+"queues/home/endless").fields("delivery_limit")
+	}, "ok ok unlimited"},
 	{"consumer timeout", "consumer_timeout = 900000", func(n *siteNode) (got string) {
 		_, err := n.channel(appHome).Consume("later", "", false, false, false, false, nil)
 		must(n.t, err)
