@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
@@ -71,6 +72,9 @@ func (s *streams) count(ctx context.Context, source []*queue, warren map[queueID
 	}
 	for vhost := range names {
 		if err := s.counter.measure(ctx, vhost, names[vhost], found[vhost]); err != nil {
+			if s.from.hasStreamPlugin() && strings.HasPrefix(s.from.RabbitMQVersion, "3.") {
+				err = fmt.Errorf("%w (RabbitMQ 3 closes a connection that reads a compressed sub-batch; check the streams of vhost %q)", err, vhost)
+			}
 			return atSource(err)
 		}
 		for i, d := range found[vhost] {

@@ -45,21 +45,27 @@ func TestCompressedBatches(t *testing.T) {
 		rabbit.put(t, `{"durable": true, "arguments": {"x-queue-type": "stream"}}`, "queues", vhost, stream)
 		publishEntries(t, address[0], vhost, stream, entries)
 	}
-	migrate := func(vhost string, status int, flag string) string {
-		return w.run(t, status, "migrate", "--from", "http://guest:guest@"+rabbit.http, "--only-vhost", vhost, flag)
+	migrate := func(vhost string, status int, flags ...string) string {
+		return w.run(t, status, append([]string{"migrate", "--from", "http://guest:guest@" + rabbit.http, "--only-vhost", vhost}, flags...)...)
 	}
 	fill("hidden", "middle", oneMessage, subBatch(t, 98, true), oneMessage)
 	fill("hidden", "start", subBatch(t, 50, true), oneMessage)
 	fill("unreadable", "end", oneMessage, subBatch(t, 9, true))
 	fill("visible", "plain", oneMessage, subBatch(t, 98, false), oneMessage)
 
+	wantText(t, migrate("visible", 0, "--yes"), "moved 100 messages")
+	if rabbit.isRabbitMQ3(t) {
+		wantText(t, migrate("hidden", 1, "--yes"), "reads a compressed sub-batch")
+		fill("stalled", "middle", oneMessage, subBatch(t, 98, true), oneMessage)
+		wantText(t, migrate("stalled", 1, "--yes", "--stall-timeout=3s"), "compressed sub-batches", "left at the source")
+		return
+	}
 	wantText(t, migrate("hidden", 0, "--dry-run"), "compressed sub-batches", "sequences of publishers")
 	for range 2 { // the second run has nothing to copy
 		wantText(t, migrate("hidden", 1, "--yes"), `98 of queue "middle"`, `50 of queue "start"`, "148 are missing",
 			"skipped these offsets")
 	}
 	wantText(t, migrate("unreadable", 1, "--yes"), "ends with a compressed sub-batch")
-	wantText(t, migrate("visible", 0, "--yes"), "moved 100 messages")
 }
 
 // testStreamSegments copies a stream in which RabbitMQ has used an offset of each segment for itself.
