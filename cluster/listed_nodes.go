@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/warrenmq/warren/cluster/internal/peer"
@@ -18,7 +19,8 @@ func (c *Config) nodeList() nodeList {
 	if c.ListedAs == nil {
 		return nodeList{}
 	}
-	return nodeList{c.ListedAs, c.BootstrapExpect, strings.ToLower(strings.Join(slices.Sorted(slices.Values(c.Join)), " "))}
+	peers := strings.ToLower(strings.Join(slices.Sorted(slices.Values(c.Join)), " "))
+	return nodeList{c.ListedAs, c.BootstrapExpect, strconv.Itoa(c.BootstrapExpect) + " " + peers}
 }
 
 // byName returns the listed members.

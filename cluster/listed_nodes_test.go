@@ -101,3 +101,34 @@ func TestListedNodeReplacesItsPredecessorWithAnotherID(t *testing.T) {
 		})
 	}
 }
+
+func TestClusterThatHasShrunkIsNoStrayVolumeUntilItsListChanges(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, configs []Config) {
+		list := []string{"n1", "n2", "n3"}
+		first := listing(t, "n1", configs[0], list...)
+		nodes := []*testNode{start(t, first), start(t, listing(t, "n2", configs[0], list...)), start(t, listing(t, "n3", configs[0], list...))}
+		must(t, leaderOf(t, nodes).propose(t, "kept"))
+		time.Sleep(time.Second)
+		for _, n := range nodes[1:] {
+			must(t, n.Leave(t.Context()))
+			must(t, n.Leave(t.Context())) // as after a crash
+			must(t, n.Close(t.Context()))
+		}
+		if err := nodes[0].Leave(t.Context()); err == nil {
+			t.Error("the last member has left")
+		}
+		must(t, nodes[0].Close(t.Context()))
+		for _, c := range []struct {
+			size     int
+			minority bool
+		}{{3, false}, {5, true}, {3, true}} {
+			first.BootstrapExpect = c.size
+			n := start(t, first)
+			eventually(t, "the data", func() bool { return fmt.Sprint(n.fsm.all()) == "[kept]" })
+			if n.IsMinorityOfList() != c.minority {
+				t.Errorf("with a list of %d, got minority %t", c.size, !c.minority)
+			}
+			must(t, n.Close(t.Context()))
+		}
+	})
+}

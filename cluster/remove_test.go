@@ -32,6 +32,13 @@ func TestRemoveRefusesToBreakQuorum(t *testing.T) {
 		if leader.node.Remove(ctx, others[1].name) == nil {
 			t.Error("the removal was not refused")
 		}
+		for _, m := range []*machine{others[1], leader} {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			if m.node.Leave(ctx) == nil {
+				t.Errorf("%s has left, although the others have no majority", m.name)
+			}
+		}
 		for range 60 {
 			<-time.After(time.Second)
 			for _, m := range []*machine{leader, others[1]} {
