@@ -178,7 +178,7 @@ func (b *Broker) Status(ctx context.Context) (native.ClusterStatus, error) {
 	at := b.node.Leadership()
 	s := native.ClusterStatus{ClusterID: b.node.ClusterID(), NodeID: b.node.Self().NodeID,
 		Leader: at.Leader.NodeID, Term: at.Term}
-	for _, m := range members.Poll(ctx, b.node) {
+	for _, m := range members.MarkDrained(ctx, b.node, members.Poll(ctx, b.node)) {
 		s.Members = append(s.Members, members.Describe(m))
 		s.FeatureLevel = max(s.FeatureLevel, m.FeatureLevel)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -67,6 +68,8 @@ func (n *Node) leaderReportsRemoval() bool {
 	return removed.Load()
 }
 
+var errOldLeader = errors.New("the leader runs an earlier release, which cannot confirm a removal; finish the upgrade first")
+
 // Leave removes this node from its cluster. It returns nil only once the remaining members have
 // committed the removal, now or earlier, so that the node's data may be deleted. It retries until ctx
 // ends. The caller should stop proposing first.
@@ -76,8 +79,8 @@ func (n *Node) Leave(ctx context.Context) error {
 			return errors.New("the other members have left, so this node has the only copy of the data")
 		}
 		err := n.requestRemoval(ctx)
-		if err == nil {
-			return nil
+		if err == nil || errors.Is(err, errOldLeader) {
+			return err
 		} else if ctx.Err() == nil {
 			cause = err
 		}
@@ -96,17 +99,18 @@ func (n *Node) requestRemoval(ctx context.Context) error {
 	if leadership.Local {
 		return cmp.Or(n.TransferLeadership(WithTransferReason(ctx, "removal")), errors.New("this node was the leader"))
 	}
-	if leadership.Server != "" {
-		_, err := n.sendRequest(ctx, leadership.Server, request{Op: opLeave})
-		return err
-	}
 	for _, m := range n.book.Alive() {
-		if m.Server == n.server || m.ClusterID != n.ClusterID() {
+		if m.Server == n.server || m.ClusterID != n.ClusterID() || leadership.Server != "" && m.Server != leadership.Server {
 			continue
 		}
-		if _, err := n.sendRequest(ctx, m.Server, request{Op: opLeave}); err == nil {
-			return nil
+		if status, err := n.sendRequest(ctx, m.Server, request{Op: opStatus}); err != nil || !status.Leader {
+			continue
 		}
+		r, err := n.sendRequest(ctx, m.Server, request{Op: opLeave})
+		if strings.HasPrefix(r.Error, unsupportedRequest) {
+			return errOldLeader
+		}
+		return err
 	}
 	return ErrNoLeader
 }

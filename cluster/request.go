@@ -53,6 +53,9 @@ const (
 	requestTimeout = 5 * time.Second // for one request and its reply
 )
 
+// unsupportedRequest begins the error for an unknown requestOp. Its wording is part of the protocol.
+const unsupportedRequest = "unsupported request type "
+
 type request struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack  struct{} `msgpack:",as_array"` //nolint:unused // read by msgpack
@@ -245,7 +248,7 @@ func (n *Node) serveRequest(from peer.Member, c net.Conn) {
 	case opDescribe:
 		r = n.describeReply()
 	default:
-		r.Error = fmt.Sprintf("unsupported request type %d", q.Op)
+		r.Error = fmt.Sprint(unsupportedRequest, q.Op)
 	}
 	_ = writeMessage(c, &r, &r.extension)
 }

@@ -59,6 +59,20 @@ func (s *Server) minorityOfList() []nodeinfo.Problem {
 			"keep the cluster with your messages, and move the other data directory away"}}
 }
 
+// shrunkenCluster reports a cluster that serves although most of its listed nodes have left.
+func (s *Server) shrunkenCluster() []nodeinfo.Problem {
+	c := &s.config.Cluster
+	if c.ListedAs == nil || !s.running.Load() || !s.node.Leadership().Local || s.node.IsMinorityOfList() {
+		return nil
+	}
+	members := len(s.node.Members())
+	if members > c.BootstrapExpect/2 {
+		return nil
+	}
+	return []nodeinfo.Problem{{Summary: fmt.Sprintf("the cluster has shrunk to %d of the %d listed nodes", members, c.BootstrapExpect),
+		Advice: "start the others without data, or take them out of the list"}}
+}
+
 // requireMajorityOfList keeps a leader from serving while minorityOfList reports its cluster. It then
 // accepts no message on any port and runs no link, so that an operator may discard its data.
 func (s *Server) requireMajorityOfList() {

@@ -59,7 +59,7 @@ type MemberStatus struct {
 	// StorageProblem tells why the member cannot store entries or a snapshot, if it cannot.
 	StorageProblem string `json:"storage_problem,omitempty" msgpack:"storage_problem"`
 	// Stop tells whether the member is about to be stopped. It is empty if the member is unreachable,
-	// or runs release 0.5.0 or earlier.
+	// or runs release 0.5.0 or earlier and is not drained.
 	Stop string `json:"stop,omitempty" msgpack:"stop"`
 }
 

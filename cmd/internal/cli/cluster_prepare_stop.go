@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"net/http"
+	"os"
 	"strconv"
 	"time"
 
@@ -19,7 +20,7 @@ type clusterPrepareStop struct {
 	MaxWait      time.Duration `default:"10m" help:"How long to wait for the other nodes after --delay, before the command fails."`
 	Port         uint16        `default:"5691" help:"Port on which this command announces the stop to other hosts if the nodes cannot, as during an upgrade."`
 	User         string        `env:"WARREN_USER" help:"User to log in as, if the cluster's status needs a login."`
-	PasswordFile string        `env:"WARREN_PASSWORD_FILE" placeholder:"FILE" help:"File with that user's password."`
+	PasswordFile string        `env:"WARREN_PASSWORD_FILE" placeholder:"FILE" help:"File with that user's password. The default is the value of WARREN_PASSWORD."`
 	connectTLS
 }
 
@@ -35,7 +36,7 @@ func (p *clusterPrepareStop) Run(ctx context.Context, command *kong.Context, std
 	if err := checkHTTPAddress(p.HTTP); err != nil {
 		return err
 	}
-	node := nodeClient{address: dialAddress(p.HTTP), fallback: credentials{user: p.User}}
+	node := nodeClient{address: dialAddress(p.HTTP), fallback: credentials{user: p.User, password: os.Getenv("WARREN_PASSWORD")}}
 	if node.login.tls, err = p.tlsConfig(); err != nil {
 		return err
 	}

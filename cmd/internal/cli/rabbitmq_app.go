@@ -34,15 +34,16 @@ type appRunner struct {
 	stopNode context.CancelFunc
 	ended    chan error // receives the node's result; nil while no node runs
 	// These describe the node that stopped last, while no node runs.
-	member    *stoppedMember // nil if it had no other members
-	separate  bool           // see localNode.isSeparate
-	listening func()         // closes the port for recalls; nil while that is closed
+	member    *stoppedNode // nil if it was empty, or meant to run alone
+	separate  bool         // see localNode.isSeparate
+	listening func()       // closes the port for recalls; nil while that is closed
 }
 
 type appRequest struct {
 	ctx           context.Context // ends when the client leaves
 	path, account string
-	name          string     // of the node to join
+	name          string // of the node to join
+	force         bool
 	result        chan error // capacity 1
 }
 
@@ -53,7 +54,8 @@ func (a *appRunner) serveHTTP(w http.ResponseWriter, r *http.Request, account st
 	case "POST " + adminsocket.StopPath:
 		a.exit(errors.New("requested by " + account))
 	case "POST " + adminsocket.StopAppPath, "POST " + adminsocket.StartAppPath, "POST " + adminsocket.ResetPath, "POST " + adminsocket.JoinPath:
-		request := appRequest{ctx: r.Context(), path: r.URL.Path, account: account, result: make(chan error, 1)}
+		request := appRequest{ctx: r.Context(), path: r.URL.Path, account: account, force: r.URL.Query().Has("force"),
+			result: make(chan error, 1)}
 		_ = json.NewDecoder(io.LimitReader(r.Body, 1<<10)).Decode(&request.name) // only JoinPath has a body
 		select {
 		case a.requests <- request:
@@ -125,7 +127,7 @@ func (a *appRunner) handle(ctx context.Context, r appRequest) (action string, er
 	case r.path == adminsocket.StartAppPath && !running:
 		return "node.start", a.restart(ctx)
 	case r.path == adminsocket.JoinPath:
-		return "", a.join(r.name)
+		return "", a.join(ctx, r.name)
 	case r.path != adminsocket.ResetPath:
 		return "", nil
 	case running:
@@ -134,7 +136,7 @@ func (a *appRunner) handle(ctx context.Context, r appRequest) (action string, er
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.ctx, cancel)()
-	return "node.reset", a.reset(ctx)
+	return "node.reset", a.reset(ctx, r.force)
 }
 
 func (a *appRunner) start(ctx context.Context, local *localNode) error {
@@ -188,8 +190,8 @@ func (a *appRunner) stop() error {
 	err := <-a.ended
 	a.ended, a.settings.HugePages = nil, config.Size{}
 	a.member, a.separate = nil, local.isSeparate(node.Node())
-	if hasOtherMembers(node.Node()) {
-		a.member = &stoppedMember{local, a.settings}
+	if hadPeers := hasOtherMembers(node.Node()); hadPeers || local.listsPeers() && len(node.Node().Members()) > 0 {
+		a.member = &stoppedNode{local, a.settings, hadPeers}
 	}
 	a.listenForRecalls()
 	return err

@@ -309,7 +309,7 @@ func TestRabbitMQCommandsWorkOnAFollower(t *testing.T) {
 	follower.await("status", 0, "Listeners\n\nInterface: "+strings.Replace(follower.amqp, ":", ", port: ", 1))
 	other.dial()
 	follower.ctl("close_all_connections reason", 0, "Closed 0 connections\n")
-	follower.ctl("join_cluster rabbit@far", 64, "classic_config.nodes.1 = rabbit@far")
+	follower.ctl("join_cluster rabbit@far", 64, "classic_config.nodes.4 = rabbit@far")
 
 	follower.ctl("forget_cluster_node rabbit@far", 69, "not in the cluster")
 	follower.ctl("forget_cluster_node "+other.name, 69, "stop")

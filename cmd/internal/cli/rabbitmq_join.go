@@ -1,12 +1,14 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 
+	"github.com/warrenmq/warren/broker/server"
 	raft "github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/cmd/internal/host/adminsocket"
 	"github.com/warrenmq/warren/cmd/internal/host/atomicfile"
@@ -62,7 +64,7 @@ func joinRefusal(self, target, dataDir string) error {
 }
 
 // join succeeds if the settings make the node a member of target's cluster.
-func (a *appRunner) join(target string) error {
+func (a *appRunner) join(ctx context.Context, target string) error {
 	local, err := newLocalNode(a.site)
 	if err != nil {
 		local = &localNode{info: a.local.Load().info} // the node cannot start with these settings either
@@ -70,9 +72,10 @@ func (a *appRunner) join(target string) error {
 	running := a.ended != nil
 	switch self := local.info.Name; {
 	case local.listsPeers() && !local.cluster.Lists(rabbitconf.NodeName(target)):
-		return unlistedError{fmt.Errorf("the settings do not list %s; %s", target, rabbitconf.JoinAdvice(self, target))}
+		return unlistedError{fmt.Errorf("the settings list the nodes %s; name one of them, or add a line to each rabbitmq.conf:\n"+
+			"cluster_formation.classic_config.nodes.%d = %s", local.cluster.Nodes, len(local.cluster.Nodes)+1, target)}
 	case local.listsPeers():
-		return a.joinListed()
+		return a.joinListed(ctx)
 	case !isEmptyNode(a.dataDir) && isMissing(originMarker(a.dataDir)):
 		err = errors.New("this node has not joined, and keeps the data with which it has run alone; to form a cluster, " +
 			rabbitconf.JoinAdvice(self, target))
@@ -91,19 +94,27 @@ func (a *appRunner) join(target string) error {
 	return unlistedError{errors.Join(refusal, err)}
 }
 
-// joinListed succeeds unless the node holds another cluster than the listed nodes' own.
-func (a *appRunner) joinListed() error {
-	local, separate := a.local.Load(), a.separate
-	if node, _ := local.current(); node != nil {
-		separate = local.isSeparate(node.Node())
-	}
-	if !separate {
+// joinListed succeeds unless the node's data keeps it out of the listed nodes' cluster.
+func (a *appRunner) joinListed(ctx context.Context) (err error) {
+	checkMember := func(ctx context.Context, node *server.Server) error {
+		if wasRemoved(ctx, node.Node()) {
+			return errors.New(removedNode)
+		}
 		return nil
 	}
-	err := errors.New("this node holds a cluster of its own, and clusters never merge; to discard its data and join, " +
-		"run rabbitmqctl stop_app, reset and start_app")
-	if a.ended != nil && !local.listsPeers() { // it started before the list was written, and serves alone
-		err = errors.Join(err, a.stop())
+	separate := errors.New("this node holds a cluster of its own, and clusters never merge; " + rejoinAdvice)
+	local := a.local.Load()
+	switch node, _ := local.current(); {
+	case node == nil && a.separate:
+		return separate
+	case node == nil && a.member != nil && a.member.hadPeers:
+		return a.whileReopened(ctx, checkMember)
+	case node == nil, len(node.Node().Members()) == 0:
+		return nil
+	case !local.isSeparate(node.Node()):
+		return checkMember(ctx, node)
+	case !local.listsPeers(): // it started before the list was written, and serves alone
+		err = a.stop()
 	}
-	return err
+	return errors.Join(separate, err)
 }

@@ -304,4 +304,39 @@ func TestRabbitMQMemberKeepsItsDataUnlessItsRemovalIsCommitted(t *testing.T) {
 	nodes[0].ctl("reset", 69, "the only copy")
 	nodes[0].ctl("start_app", 0, "")
 	nodes[0].await("list_queues", 0, "orders\t1\n")
+	nodes[0].ctl("stop_app", 0, "")
+	nodes[0].ctl("reset", 69, "the only copy")
+	nodes[0].ctl("force_reset", 0, "")
+}
+
+func TestRabbitMQListedNodeKeepsTheMessagesThatItAcceptedAlone(t *testing.T) {
+	t.Parallel()
+	nodes := newRabbitCluster(t)
+	for i, m := range nodes[:2] {
+		m.write("CONFIG_FILE", m.settings)
+		m.launch()
+		m.ctl("await_startup", 0, "")
+		if i == 0 {
+			m.publish()
+		}
+		m.kill()
+		m.write("CONFIG_FILE", m.settings+m.list)
+		m.launch()
+		m.ctl("stop_app", 0, "")
+	}
+	nodes[0].ctl("reset", 69, "the only copy")
+	nodes[1].ctl("reset", 0, "")
+	nodes[2].launch()
+	for _, m := range nodes[:2] {
+		m.ctl("start_app", 0, "")
+	}
+	awaitRabbitCluster(nodes)
+	nodes[2].await("list_queues", 0, "orders\t1\n")
+
+	// A removed node cannot return with its data.
+	nodes[2].ctl("await_startup", 0, "")
+	nodes[2].ctl("stop_app", 0, "")
+	nodes[0].ctl("forget_cluster_node "+nodes[2].name, 0, "")
+	nodes[2].await("join_cluster "+nodes[0].name, 69, "was removed")
+	nodes[2].ctl("start_app", 69, "stop_app, reset and start_app")
 }

@@ -45,6 +45,7 @@ type localNode struct {
 var socketPeer = net.IPv4(127, 255, 255, 254)
 
 const (
+	removedNode  = "this node was removed from its cluster; " + rejoinAdvice
 	stillLoading = "the node is loading its data"
 	// readyTimeout limits how long a follower waits for its leader before it describes itself as not ready.
 	readyTimeout = 2 * time.Second
@@ -118,13 +119,15 @@ func (l *localNode) describe(ctx context.Context) adminsocket.Node {
 	if err := node.Ready(ctx); err != nil {
 		info.NotReady = err.Error()
 	}
-	if info.NotReady != "" && info.Clustered && node.Node().Leadership().Server == "" {
+	if node.Node().Removed() {
+		info.NotReady = removedNode
+	} else if info.NotReady != "" && info.Clustered && node.Node().Leadership().Server == "" {
 		info.NotReady += "; if the other nodes run, look for a wrong cookie in the log, and run warren doctor"
 	}
 	raft, totals := node.Node(), node.Machine().Totals()
 	info.State = &adminsocket.NodeState{ID: raft.Self().NodeID, ClusterName: node.Broker().ClusterName(),
 		Formed: raft.ClusterID() != "", HasLeader: raft.Leadership().Server != "",
-		Members: len(raft.Members()), Voters: len(raft.Voters()),
+		Removed: raft.Removed(), Members: len(raft.Members()), Voters: len(raft.Voters()),
 		Connections: int(node.Broker().Stats().Connections), Queues: totals.Queues, Vhosts: totals.Vhosts}
 	if info.Clustered { // only the leader has that count, and it covers all nodes
 		info.State.Connections, _ = node.Broker().Sockets()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/cli/rabbitctl"
+	"github.com/warrenmq/warren/cmd/internal/host/adminsocket"
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/host/rabbitconf"
 )
@@ -48,9 +49,6 @@ func restartAsOwnerOf(dir string) error {
 	return fmt.Errorf("run as user %d, who owns %s: %w", owner.Uid, dir, err)
 }
 
-// joinTimeout is how long detach waits for a node that finds its peers, but cannot join them.
-const joinTimeout = 30 * time.Second
-
 // detach starts the node in the background, and waits until it is ready or needs other nodes to start.
 func detach(ctx context.Context, site rabbitconf.Site) error {
 	program, err := os.Executable()
@@ -78,9 +76,9 @@ func detach(ctx context.Context, site rabbitconf.Site) error {
 		case err != nil, node.PID != child.Process.Pid:
 		case node.NotReady == "", rabbitctl.MissingPeers(ctx, site) != "":
 			return nil
-		case !node.Clustered, node.State == nil, node.State.HasLeader && node.State.Voters > 1: // loading or catching up
+		case node.IsProgressing():
 			progressed = time.Now()
-		case time.Since(progressed) > joinTimeout:
+		case time.Since(progressed) > adminsocket.JoinTimeout:
 			return fmt.Errorf("the node keeps running and logs to %s, but is not ready: %s", log.Name(), node.NotReady)
 		}
 	}

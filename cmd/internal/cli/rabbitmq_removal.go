@@ -23,6 +23,7 @@ const (
 	// recallTimeout limits how long a stopped node runs for one removal, including loading its data.
 	recallTimeout = 10 * time.Minute
 
+	rejoinAdvice   = "to discard its data and join, run rabbitmqctl stop_app, reset and start_app"
 	majorityAdvice = "start a majority of the members; if they are lost, use warren recover"
 )
 
@@ -115,7 +116,11 @@ func (s *clusterSettings) leave(ctx context.Context, node *raft.Node) error {
 	}
 	ctx, stop := context.WithTimeout(ctx, leaderTimeout)
 	defer stop()
-	return node.Leave(ctx)
+	err := node.Leave(ctx)
+	if errors.Is(err, raft.ErrNoLeader) {
+		return fmt.Errorf("the other members have not confirmed this node's removal: %w; %s", err, majorityAdvice)
+	}
+	return err
 }
 
 // whileReopened runs the stopped member without clients during a call of use. It keeps the settings with
@@ -143,11 +148,11 @@ func (a *appRunner) whileReopened(ctx context.Context, use func(context.Context,
 	return errors.Join(err, <-ended)
 }
 
-// stoppedMember is a node that had other members when it stopped. If they all leave meanwhile, reset keeps
-// its data, because the operator expected another copy.
-type stoppedMember struct {
+// stoppedNode is a node with data that was listed with others, or had other members, when it stopped.
+type stoppedNode struct {
 	local    *localNode
 	settings *serve
+	hadPeers bool
 }
 
 func hasOtherMembers(node *raft.Node) bool {
@@ -155,7 +160,7 @@ func hasOtherMembers(node *raft.Node) bool {
 }
 
 func (a *appRunner) listenForRecalls() {
-	if a.member == nil || a.member.local.cluster == nil || a.listening != nil {
+	if a.member == nil || !a.member.hadPeers || a.member.local.cluster == nil || a.listening != nil {
 		return
 	}
 	var err error
@@ -188,18 +193,46 @@ func (a *appRunner) answer(ctx context.Context, call recall.Call) {
 }
 
 // reset deletes the stopped node's data. A member's data stays until the others have committed its removal.
-func (a *appRunner) reset(ctx context.Context) error {
-	if a.member != nil {
-		err := errors.New("the settings list no other node")
-		if settings := a.member.local.cluster; settings != nil {
-			err = a.whileReopened(ctx, func(ctx context.Context, node *server.Server) error { return settings.leave(ctx, node.Node()) })
-		}
-		if err != nil {
-			return fmt.Errorf("the data belongs to a cluster with other nodes, and was kept, because they have not removed "+
-				"this node: %w; %s; to discard the data anyway, stop this node and move %s away", err, majorityAdvice, a.dataDir)
-		}
+func (a *appRunner) reset(ctx context.Context, force bool) (err error) {
+	switch m := a.member; {
+	case m == nil, force && !m.hadPeers:
+	case m.local.cluster == nil:
+		err = errors.New("it belongs to a cluster with other nodes, and the settings list none; " + majorityAdvice)
+	default:
+		err = a.whileReopened(ctx, func(ctx context.Context, node *server.Server) error {
+			if hasOtherMembers(node.Node()) {
+				return m.local.cluster.leave(ctx, node.Node())
+			}
+			return checkLastCopy(ctx, node, force)
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("the data in %s was kept: %w", a.dataDir, err)
 	}
 	a.stopListening()
 	a.member, a.separate = nil, false
 	return resetData(a.dataDir)
+}
+
+// checkLastCopy fails unless the only member of a cluster may lose its data. Scripts reset listed nodes in
+// the belief that others have it, so only a node that ran alone and has no messages passes without force.
+func checkLastCopy(ctx context.Context, node *server.Server, force bool) error {
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	replayed := func() bool {
+		return poll.Until(ctx, 10*time.Millisecond, func() error { return node.Node().Barrier(ctx) }) == nil
+	}
+	if force || node.Node().IsMinorityOfList() && replayed() && node.Machine().Totals().Messages == 0 {
+		return nil
+	}
+	return errors.New("this node has the only copy of it; run rabbitmqctl start_app to keep it, or force_reset to delete it")
+}
+
+// wasRemoved reports whether the leader says that a node is no longer a member.
+func wasRemoved(ctx context.Context, node *raft.Node) bool {
+	ctx, cancel := context.WithTimeout(ctx, gossipSettleTime)
+	defer cancel()
+	for !node.Removed() && node.Leadership().Server == "" && poll.Sleep(ctx, 10*time.Millisecond) {
+	}
+	return node.Removed()
 }

@@ -1,10 +1,14 @@
 package members
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
+	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -46,4 +50,23 @@ func (s *Stop) State(drained bool) string {
 		return native.StopAllowed
 	}
 	return native.StopNone
+}
+
+// MarkDrained sets Stop for the drained members that run release 0.5.0, which says so only in its
+// description.
+func MarkDrained(ctx context.Context, node Node, list []cluster.MemberStatus) []cluster.MemberStatus {
+	described, ok := node.(nodeinfo.Cluster)
+	isOld := func(m cluster.MemberStatus) bool { return m.Reachable && m.Stop == "" }
+	if !ok || !slices.ContainsFunc(list, isOld) {
+		return list
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	reports := nodeinfo.Collect(ctx, described)
+	for i, m := range list {
+		if isOld(m) && reports[m.NodeID].Drained {
+			list[i].Stop = native.StopDrained
+		}
+	}
+	return list
 }

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/host/adminsocket"
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
@@ -34,11 +35,16 @@ func (c *call) startApp() error {
 	if err := c.post(adminsocket.StartAppPath); err != nil {
 		return err
 	}
-	for {
-		if err := c.reach(); err != nil || c.node.NotReady == "" {
+	for progressed := time.Now(); ; {
+		switch err := c.reach(); {
+		case err != nil || c.node.NotReady == "":
 			return err
-		} else if !c.node.Clustered {
+		case !c.node.Clustered:
 			return c.await()
+		case c.node.Stopped, c.node.State != nil && c.node.State.Removed, time.Since(progressed) > adminsocket.JoinTimeout:
+			return c.notReady()
+		case c.node.IsProgressing():
+			progressed = time.Now()
 		}
 		// A script that starts the nodes in turn would otherwise never reach the others.
 		if reason := MissingPeers(c.ctx, c.site); reason != "" {
@@ -54,6 +60,9 @@ func (c *call) startApp() error {
 func (c *call) reset() error {
 	if !c.node.Stopped {
 		return failure{exitUsage, "this command deletes all data of a stopped node; run rabbitmqctl stop_app first"}
+	}
+	if c.command == "force_reset" {
+		return c.post(adminsocket.ResetPath + "?force")
 	}
 	return c.post(adminsocket.ResetPath)
 }

@@ -34,7 +34,7 @@ const (
 	// These take a POST, and answer when they have taken effect.
 	StopAppPath  = "/app/stop"  // closes the ports and the data directory; the process and the socket remain
 	StartAppPath = "/app/start" // reads the settings, and opens them again
-	ResetPath    = "/app/reset" // leaves the cluster and deletes the data, between those two
+	ResetPath    = "/app/reset" // leaves the cluster and deletes the data, between those two; ?force deletes the last copy
 	JoinPath     = "/app/join"  // takes a node's name, and answers 412 if the settings do not list it
 	ForgetPath   = "/forget"    // takes a member's name, and removes it
 	DrainPath    = "/drain"     // closes the messaging ports and their connections, and hands over leadership
@@ -67,10 +67,19 @@ type Node struct {
 	State       *NodeState // nil until the data is loaded, and while Stopped
 }
 
+// IsProgressing reports whether a node that is not ready is loading its data or catching up.
+func (n *Node) IsProgressing() bool {
+	return !n.Clustered || n.State == nil || n.State.HasLeader && n.State.Voters > 1
+}
+
+// JoinTimeout is how long a command waits for a node that finds its peers, but cannot join them.
+const JoinTimeout = 30 * time.Second
+
 // NodeState is what a node knows without a leader.
 type NodeState struct {
 	ID, ClusterName                              string
 	Formed                                       bool // it belongs to a cluster
+	Removed                                      bool // from its cluster
 	HasLeader                                    bool
 	Members, Voters, Connections, Queues, Vhosts int
 }

@@ -233,7 +233,9 @@ func (w *watch) reasonToWait() string {
 		switch stop := w.peers[m.ID].stop; {
 		case m.Unavailable() != "":
 			problems = append(problems, m.ID+" "+m.Unavailable())
-		case stop == native.StopImminent, stop == native.StopWaiting && m.ID > w.status.NodeID:
+		case stop == native.StopImminent:
+			problems = append(problems, m.ID+" stops first, unless it is revived")
+		case stop == native.StopWaiting && m.ID > w.status.NodeID:
 			problems = append(problems, m.ID+" stops first")
 		case stop == native.StopDrained:
 			problems = append(problems, m.ID+" is drained")
