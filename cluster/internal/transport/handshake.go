@@ -180,6 +180,9 @@ func (s *Streams) Open(ctx context.Context, server string, kind Kind) (net.Conn,
 		return nil, fmt.Errorf("no known address for server %s", server)
 	}
 	self := s.opt.Membership.Self()
+	if m.Gossip == self.Gossip {
+		m.Gossip = "" // such as 127.0.1.1, which leads back to this node
+	}
 	g := connectEither(ctx, s.opt.Network, m, func(ctx context.Context, address string) greeted {
 		return s.connect(ctx, address, server, kind, self)
 	})
