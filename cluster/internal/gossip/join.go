@@ -23,12 +23,16 @@ const (
 	maxSeen = 64
 	// maxJoins limits the concurrent joins. An unresponsive address takes seconds to time out.
 	maxJoins = 16
+	// newRouteRounds is how many further rounds contact a new route. Probes failed while it was missing.
+	// Without UDP, one exchange tells the member that it is suspected, and the next brings its denial.
+	newRouteRounds = 2
 )
 
 // view is the set of live members at one moment.
 type view struct {
 	members    map[string]peer.Member // by the address at which they are reached, which replaces Gossip
 	names      []string               // the named addresses of the other members
+	routes     map[string]string      // see Gossip.routes, which is replaced but never changed
 	departures uint64
 }
 
@@ -37,7 +41,7 @@ func (v view) alone() bool { return len(v.members) <= 1 }
 func (g *Gossip) view() view {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	v := view{members: map[string]peer.Member{}, departures: g.departures}
+	v := view{members: map[string]peer.Member{}, routes: g.routes, departures: g.departures}
 	for _, m := range g.alive {
 		if name := g.namedAddress(m); name != "" && m.Server != g.server {
 			v.names = append(v.names, name)
@@ -55,6 +59,7 @@ type joinEntry struct {
 	err       error    // of the last lookup
 	resolved  time.Time
 	answered  string // the address that last answered, until it fails or the name leaves it
+	repeats   int    // the remaining newRouteRounds
 	// expires is zero in the join list. Other entries name members, and outlast them briefly, because a
 	// member without a route seems to fail.
 	expires time.Time
@@ -126,8 +131,12 @@ func (j *joiner) round(ctx context.Context, list *memberlist.Memberlist) {
 func (j *joiner) updateRoutes(addresses []string, errs []error) {
 	answered := map[string]string{}
 	for _, e := range j.entries {
+		e.repeats = max(e.repeats-1, 0)
 		for i, a := range addresses {
 			if errs[i] == nil && slices.Contains(e.addresses, a) {
+				if e.answered == "" {
+					e.repeats = newRouteRounds
+				}
 				e.answered = a
 			} else if e.answered == a {
 				e.answered = ""
@@ -164,6 +173,11 @@ func (j *joiner) missing(ctx context.Context, v view) (addresses, failed []strin
 		}
 	}
 	addresses = slices.DeleteFunc(addresses, func(a string) bool { return !absent(a) })
+	for _, e := range j.entries {
+		if route := v.routes[strings.ToLower(e.text)]; e.repeats > 0 && route != "" {
+			addresses = append(addresses, route)
+		}
+	}
 	for _, m := range j.seen {
 		if _, member := v.members[m.Gossip]; !member {
 			addresses = append(addresses, m.Gossip)
