@@ -24,6 +24,8 @@ import (
 func joinMarker(dataDir string) string   { return filepath.Join(adminsocket.Dir(dataDir), "join") }
 func originMarker(dataDir string) string { return filepath.Join(adminsocket.Dir(dataDir), "origin") }
 
+var errSeparate = errors.New("this node holds a cluster of its own, and clusters never merge; " + rejoinAdvice)
+
 // unlistedError is the refusal of join_cluster for a node that the settings do not list.
 type unlistedError struct{ error }
 
@@ -65,12 +67,16 @@ func joinRefusal(self, target, dataDir string) error {
 
 // join succeeds if the settings make the node a member of target's cluster.
 func (a *appRunner) join(ctx context.Context, target string) error {
+	node, info := a.local.Load().current()
 	local, err := newLocalNode(a.site)
-	if err != nil {
-		local = &localNode{info: a.local.Load().info} // the node cannot start with these settings either
+	if err != nil && info.Clustered {
+		return err
+	} else if err != nil {
+		local = &localNode{info: info} // the node cannot start with these settings either
 	}
-	running := a.ended != nil
 	switch self := local.info.Name; {
+	case local.listsPeers() && node != nil && !info.Clustered: // it started before the list was written
+		return errors.Join(errSeparate, a.stop())
 	case local.listsPeers() && !local.cluster.Lists(rabbitconf.NodeName(target)):
 		return unlistedError{fmt.Errorf("the settings list the nodes %s; name one of them, or add a line to each rabbitmq.conf:\n"+
 			"cluster_formation.classic_config.nodes.%d = %s", local.cluster.Nodes, len(local.cluster.Nodes)+1, target)}
@@ -85,7 +91,7 @@ func (a *appRunner) join(ctx context.Context, target string) error {
 	refusal := joinRefusal(local.info.Name, target, a.dataDir)
 	a.log.Error("this node cannot join a cluster with its settings, and accepts no clients", "detail", refusal.Error())
 	err = atomicfile.Replace(joinMarker(a.dataDir), []byte(target), 0o600)
-	if running {
+	if node != nil {
 		err = errors.Join(err, a.stop())
 	}
 	if err != nil {
@@ -95,26 +101,21 @@ func (a *appRunner) join(ctx context.Context, target string) error {
 }
 
 // joinListed succeeds unless the node's data keeps it out of the listed nodes' cluster.
-func (a *appRunner) joinListed(ctx context.Context) (err error) {
+func (a *appRunner) joinListed(ctx context.Context) error {
 	checkMember := func(ctx context.Context, node *server.Server) error {
 		if wasRemoved(ctx, node.Node()) {
 			return errors.New(removedNode)
 		}
 		return nil
 	}
-	separate := errors.New("this node holds a cluster of its own, and clusters never merge; " + rejoinAdvice)
 	local := a.local.Load()
 	switch node, _ := local.current(); {
-	case node == nil && a.separate:
-		return separate
+	case node == nil && a.separate, node != nil && local.isSeparate(node.Node()):
+		return errSeparate
 	case node == nil && a.member != nil && a.member.hadPeers:
 		return a.whileReopened(ctx, checkMember)
-	case node == nil, len(node.Node().Members()) == 0:
-		return nil
-	case !local.isSeparate(node.Node()):
+	case node != nil && len(node.Node().Members()) > 0:
 		return checkMember(ctx, node)
-	case !local.listsPeers(): // it started before the list was written, and serves alone
-		err = a.stop()
 	}
-	return errors.Join(separate, err)
+	return nil
 }

@@ -73,6 +73,16 @@ func TestRabbitMQNodeThatWasToldToJoinNeverServesAlone(t *testing.T) {
 	}
 }
 
+func TestRabbitMQNodeThatStartedBeforeItsListStopsWhenToldToJoin(t *testing.T) {
+	t.Parallel()
+	m := newRabbitCluster(t)[1]
+	m.write("CONFIG_FILE", m.settings)
+	m.launch()
+	m.write("CONFIG_FILE", m.settings+m.list)
+	m.ctl("join_cluster rabbit@far", 69, "a cluster of its own")
+	m.ctl("check_running", 69, "start_app")
+}
+
 func TestRabbitMQNodeOfAnEarlierReleaseOutlivesItsJoinScript(t *testing.T) {
 	t.Parallel()
 	m := newRabbitCluster(t)[1]

@@ -25,7 +25,7 @@ import (
 
 const (
 	protocol         = "warren-recall/1"
-	handshakeTimeout = 2 * time.Second
+	handshakeTimeout = 5 * time.Second
 	maxHandshakes    = 32
 	maxIDBytes       = 512
 )
