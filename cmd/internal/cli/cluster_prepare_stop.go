@@ -59,6 +59,6 @@ func (p *clusterPrepareStop) Run(ctx context.Context, command *kong.Context, std
 			return response.Body.Close()
 		},
 		Report: func(reason string) { _ = printLine(std.Err, "waiting: %s", reason) },
-		Delay:  p.Delay, MaxWait: p.MaxWait,
+		Delay:  p.Delay, MaxWait: p.MaxWait, FailIfRestStop: true,
 	}.Wait(ctx)
 }

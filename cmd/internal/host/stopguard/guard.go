@@ -60,6 +60,9 @@ type Guard struct {
 	Delay time.Duration
 	// MaxWait limits the wait after Delay.
 	MaxWait time.Duration
+	// FailIfRestStop makes Wait fail soon if every running voter is stopping while another is silent, so that
+	// removing a whole cluster does not take MaxWait. The guard cannot know that the silent one should stop.
+	FailIfRestStop bool
 }
 
 // Wait returns nil once the node may stop: the other voters that are healthy and caught up form a
@@ -85,12 +88,13 @@ func (g Guard) Wait(ctx context.Context) error {
 // A watch is one run of a guard.
 type watch struct {
 	Guard
-	closePort   func() // nil while the port is closed
-	status      native.ClusterStatus
-	peers       map[string]peer // by node ID
-	allStopping bool            // all voters were stopping at one moment, and none has withdrawn or restarted
-	target      uint64          // the index that a voter must have applied
-	targetSet   time.Time
+	closePort    func() // nil while the port is closed
+	status       native.ClusterStatus
+	peers        map[string]peer // by node ID
+	allStopping  bool            // all voters were stopping at one moment, and none has withdrawn or restarted
+	restStopping bool            // all voters that answer are stopping
+	target       uint64          // the index that a voter must have applied
+	targetSet    time.Time
 }
 
 // peer is what a watch knows of another member's guard.
@@ -108,7 +112,7 @@ func (w *watch) wait(ctx context.Context) error {
 		asking, cancel := context.WithTimeout(ctx, min(statusTimeout, w.Delay+w.MaxWait+lastAnswerTime-time.Since(began)))
 		err := w.update(asking)
 		cancel()
-		if err == nil && w.status.Leader != "" && !w.allStopping {
+		if err == nil && w.status.Leader != "" && !w.allStopping && !(w.restStopping && w.FailIfRestStop) {
 			pointlessSince = time.Time{}
 		} else if pointlessSince.IsZero() {
 			pointlessSince = time.Now()
@@ -121,8 +125,10 @@ func (w *watch) wait(ctx context.Context) error {
 			switch {
 			case reason == "", settled && (err != nil || w.allStopping):
 				return err
-			case settled:
+			case settled && w.status.Leader == "":
 				return ErrNoLeader
+			case settled:
+				return fmt.Errorf("gave up, because all running nodes are stopping: %s", reason)
 			case waited >= w.MaxWait:
 				return fmt.Errorf("gave up after %v: %s", w.MaxWait, reason)
 			case reason != reported:
@@ -200,7 +206,7 @@ func (w *watch) updatePeers(ctx context.Context) {
 			staying = staying || m.State != native.StateUnreachable && !peers[i].isStopping()
 		}
 	}
-	w.allStopping = !staying && (w.allStopping || !silent)
+	w.allStopping, w.restStopping = !staying && (w.allStopping || !silent), !staying
 }
 
 // observe returns what is known of a reachable member now.

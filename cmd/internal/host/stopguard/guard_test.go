@@ -274,6 +274,18 @@ func TestGuardsThatOverlap(t *testing.T) {
 	}
 }
 
+func TestGuardMayFailEarlyButNeverPassesWhenAllThatRunAreStopping(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, began := newCluster(3, 1), time.Now()
+		c.members[2].Stop = native.StopWaiting
+		g := c.guard(0)
+		g.FailIfRestStop = true
+		if err := g.Wait(t.Context()); err == nil || !strings.Contains(err.Error(), "n1 is unreachable") || time.Since(began) != settleTime {
+			t.Errorf("got %v after %v, want an error after %v", err, time.Since(began), settleTime)
+		}
+	})
+}
+
 func TestGuardThatGaveUpIsNoConsent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(3)
