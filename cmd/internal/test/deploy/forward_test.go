@@ -52,11 +52,9 @@ func TestCommandLineThroughAPortForward(t *testing.T) {
 		})
 	}
 
-	expect(regexp.MustCompile(`cannot be reached from here: .*lookup warren-0\.warren-headless.*port forward`),
-		"list", "queues", "--servers", r.forward("warren-1", "5670"))
-
 	leader, succeeds := r.forward("warren-0", "5670"), regexp.MustCompile(`<nil>$`)
 	expect(succeeds, "declare", "queue", "forwarded", "--servers", leader)
 	expect(regexp.MustCompile(`forwarded`), "list", "queues", "--servers", leader)
+	expect(regexp.MustCompile(`forwarded`), "list", "queues", "--servers", r.forward("warren-1", "5670")) // a follower relays it
 	expect(succeeds, "backup", "--http", r.forward("warren-0", "15672"), "--to", "warren.backup")
 }
