@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/internal/resolve"
 	"github.com/warrenmq/warren/cluster/loopback"
@@ -48,9 +50,11 @@ func TestNodesThatAdvertiseAnUnusableAddressStayMembers(t *testing.T) {
 	}
 	for _, g := range nodes {
 		eventually(t, "three members at three addresses", func() bool { return len(g.view().members) == 3 })
-		for _, m := range g.current().Members() {
-			if m.Name != g.config.Name {
-				eventually(t, "a message from "+g.config.Name+" to "+m.Name, func() bool { return g.current().SendReliable(m, nil) == nil })
+		for _, other := range nodes {
+			advertised := netip.MustParseAddrPort(other.Address())
+			to := &memberlist.Node{Name: other.config.Name, Addr: advertised.Addr().AsSlice(), Port: advertised.Port()}
+			if other != g {
+				eventually(t, "a message from "+g.config.Name+" to "+to.Name, func() bool { return g.current().SendReliable(to, nil) == nil })
 			}
 		}
 	}
