@@ -58,3 +58,25 @@ func TestJoinNameIsContactedOnlyWhileItsNodesAreMissing(t *testing.T) {
 		expect(1, "10.0.0.3:1", "10.9.0.3:1")
 	})
 }
+
+func TestNewRouteIsContactedAgainAlthoughItsNodeIsAMember(t *testing.T) {
+	const route = "10.0.0.2:1"
+	log := slog.New(slog.DiscardHandler)
+	names := resolve.New(t.Context(), resolve.Options{Logger: log, Spawn: func(f func()) bool { f(); return true }})
+	g := &Gossip{log: log, names: names, address: "10.0.0.1:1", alive: map[string]peer.Member{
+		"a": {NodeID: "a", Gossip: "10.0.0.1:1"}, "b": {NodeID: "b", Gossip: "127.0.1.1:1"}}}
+	j := newJoiner(g, []string{route})
+	contacts := 0
+	for range 10 {
+		addresses, _ := j.missing(t.Context(), g.view())
+		if slices.Contains(addresses, route) {
+			contacts++
+			j.joined[route] = time.Now()
+		}
+		j.updateRoutes(addresses, make([]error, len(addresses)))
+	}
+	// The first contact finds the route. The others carry the suspicion and its denial.
+	if contacts != 3 {
+		t.Errorf("the route was contacted %d times, want 3", contacts)
+	}
+}
