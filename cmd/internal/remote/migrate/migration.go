@@ -257,7 +257,8 @@ func (m *Migration) planStreams(ctx context.Context, queues []*queue, depths map
 	if err != nil {
 		return atSource(err)
 	}
-	m.streams = &streams{counter: m.route.counter, from: m.from.broker, warren: m.to.api, cursor: cursor}
+	m.streams = &streams{counter: m.route.counter, from: m.from.broker, warren: m.to.api, cursor: cursor,
+		witnesses: map[queueID]witness{}}
 	if !slices.ContainsFunc(queues, (*queue).isStream) {
 		return nil
 	}

@@ -21,6 +21,9 @@ type copyState struct {
 	empty    int64 // offsets that are known to have no message, at most
 	// hidesBatches is true if any offset may have a message that AMQP does not deliver.
 	hidesBatches bool
+	// compared is the first message from the offset compare on, if that offset is within the extent.
+	compare  int64
+	compared sample
 }
 
 // remaining returns the number of offsets to copy, which exceeds that of messages if there are gaps.
@@ -33,6 +36,8 @@ type streams struct {
 	from    *broker
 	warren  *adminapi.Client
 	cursor  string
+	// witnesses has an entry for each stream that this run has measured.
+	witnesses map[queueID]witness
 }
 
 // cursorFor returns the name of the cursors that record copies from a broker. Each source has its
@@ -66,6 +71,7 @@ func (s *streams) count(ctx context.Context, source []*queue, warren map[queueID
 			if err := s.readCursor(ctx, warren[q.queueID], &d); err != nil {
 				return err
 			}
+			d.compare = s.offsetToCompare(q.queueID, d.copied)
 			names[q.Vhost], found[q.Vhost] = append(names[q.Vhost], q.Name), append(found[q.Vhost], d)
 		}
 		depths[q.queueID] = d
@@ -82,9 +88,12 @@ func (s *streams) count(ctx context.Context, source []*queue, warren map[queueID
 			if to := warren[id]; to != nil && d.copied == 0 {
 				d.crowded = to.Stream.Next > d.first
 			}
-			if d.ready = d.remaining(); d.end > 0 && d.end < d.copied {
-				d.refusal = fmt.Sprintf("the stream ends at offset %d, but was copied up to %d; if it was declared "+
-					"again at the source, delete it or its cursor %s in Warren", d.end, d.copied, s.cursor)
+			d.ready = d.remaining()
+			if d.refusal == "" {
+				var err error
+				if d.refusal, err = s.checkRestart(ctx, id, d.copyState); err != nil {
+					return err
+				}
 			}
 			if err := s.countEmpty(ctx, id, &d.copyState); err != nil {
 				return atSource(err)

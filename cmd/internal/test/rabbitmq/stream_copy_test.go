@@ -115,6 +115,14 @@ func testStreamCopy(t *testing.T, rabbit *broker) {
 			}
 		}
 	}
+
+	// The new stream is longer than the copy of the old one.
+	_, err := ch.QueueDelete("trimmed", false, false, false)
+	must(t, err)
+	_, err = ch.QueueDeclare("trimmed", true, false, false, false, amqp.Table{"x-queue-type": "stream"})
+	must(t, err)
+	appendNumbered(t, ch, "", "trimmed", 5000, 7100)
+	wantText(t, w.run(t, 1, args...), "declared again")
 }
 
 // testStreamShovels reads one of RabbitMQ's streams with ordinary shovels.
