@@ -13,6 +13,7 @@ type StreamCopy struct {
 	Cursor  string   // the cursor of the target that records the copy's progress
 	From    uint64   // the offset that Cursor must have; 0 if it does not exist
 	Offsets []uint64 // of the messages, ascending
+	Origins []uint64 // see fsm.CopyToStream; ignored below fsm.LevelCopyOrigins
 }
 
 // CopyToStream is Enqueue for messages from another stream, which keep their offsets if those are
@@ -25,8 +26,12 @@ func (s *Session) CopyToStream(ctx context.Context, stream string, messages []Pu
 	for i, offset := range c.Offsets {
 		sequences[i] = streamarg.Sequence(offset)
 	}
+	if s.machine.FeatureLevel() < fsm.LevelCopyOrigins {
+		c.Origins = nil
+	}
 	return s.enqueue(ctx, stream, messages, func(e *fsm.Enqueue) fsm.Command {
-		return &fsm.CopyToStream{Enqueue: *e, Sequences: sequences, Cursor: c.Cursor, From: streamarg.Sequence(c.From)}
+		return &fsm.CopyToStream{Enqueue: *e, Sequences: sequences, Cursor: c.Cursor, From: streamarg.Sequence(c.From),
+			Origins: c.Origins}
 	})
 }
 

@@ -78,6 +78,7 @@ type CursorState struct {
 	Oldest    time.Time // arrival of the first of the Lag messages; zero if there is none
 	Updated   time.Time // when the cursor last moved
 	Consumers int       // of which one is active
+	Origin    uint64    // see fsm.CursorInfo
 }
 
 // cursors describes the cursors of a stream, sorted by name.
@@ -95,7 +96,7 @@ func (l *leadership) cursors(stream uint64) []CursorState {
 
 func cursorState(m *fsm.Machine, c fsm.CursorInfo, consumers int) CursorState {
 	state := CursorState{Name: c.Name, Offset: streamarg.Offset(c.Next), Lag: c.Lag, Missed: c.Missed,
-		Updated: time.UnixMilli(m.RealTime(c.Updated)), Consumers: consumers}
+		Updated: time.UnixMilli(m.RealTime(c.Updated)), Consumers: consumers, Origin: c.Origin}
 	if c.Oldest != 0 {
 		state.Oldest = time.UnixMilli(m.RealTime(c.Oldest))
 	}

@@ -84,6 +84,40 @@ func TestCopyToStreamRecordsOnlyWhatItAppended(t *testing.T) {
 	w.is("stream", copied(t, w, s), "1=1 2=a next 2")
 }
 
+func TestCursorKeepsTheOriginOfTheLastCopiedMessage(t *testing.T) {
+	w, s := newCopyHarness(t)
+	withOrigins := func(c *CopyToStream, origins ...uint64) *CopyToStream {
+		c.Origins = origins
+		return c
+	}
+	origin := func() uint64 {
+		w.reload()
+		at, _ := w.Cursor(s, "copy")
+		return at.Origin
+	}
+	c := withOrigins(copyCommand(1, 1, 2, 3), 11, 12, 13)
+	w.is("below its level", w.CheckFeatureLevel(c).Code != OK, true)
+	for level := w.FeatureLevel() + 1; level <= LevelCopyOrigins; level++ {
+		w.one(RaiseFeatureLevel{Level: level})
+	}
+	w.one(PutCursor{Queue: s, Name: "other"})
+	c.Messages[2].Properties = make([]byte, maxPropertyBytes+1)
+	w.one(c)
+	w.is("after a partial copy", origin(), uint64(12))
+	w.is("too few origins", w.one(withOrigins(copyCommand(3, 3, 4), 13)).Code, PreconditionFailed)
+
+	w.one(copyCommand(3, 3))
+	w.is("after a copy without origins", origin(), uint64(0))
+	w.one(withOrigins(copyCommand(4, 4), 14))
+	w.one(PutCursor{Queue: s, Name: "copy", Next: 5})
+	w.is("after a reset", origin(), uint64(0))
+	w.one(withOrigins(copyCommand(5, 5), 15))
+	w.one(enqueueCommand("s", "a"))
+	at, _ := w.Cursor(s, "copy")
+	w.one(AdvanceCursor{Queue: s, Name: "copy", Number: at.Number, Next: 7})
+	w.is("after a consumer has moved it", origin(), uint64(0))
+}
+
 func TestShovelPositionLastsAsLongAsItsShovel(t *testing.T) {
 	w, _ := newCopyHarness(t)
 	position := func() string { value, _ := w.ShovelPosition(1, "s"); return value }

@@ -20,10 +20,14 @@ type cursor struct {
 	number  uint64 // changes when the cursor is reset, so that earlier consumers cannot move it
 	next    uint64 // every message below this sequence is acknowledged or was not wanted
 	updated int64  // Unix ms
+	origin  uint64 // see CopyToStream.Origins; 0 unless a copy has last moved the cursor
 }
 
 func (c cursor) digest(queue uint64) uint64 {
 	h := digest.String(digest.Mix(digest.Mix(digest.SeedCursor, queue), c.number), c.name)
+	if c.origin != 0 {
+		h = digest.Mix(h, c.origin)
+	}
 	return digest.Mix(digest.Mix(h, c.next), uint64(c.updated))
 }
 
@@ -84,7 +88,7 @@ func (s *state) applyAdvanceCursor(c *AdvanceCursor) {
 	}
 	next := min(c.Next, q.messages.NextSequence())
 	if now, ok := q.stream.cursors[c.Name]; ok && now.number == c.Number && next > now.next {
-		now.next, now.updated = next, s.clock
+		now.next, now.updated, now.origin = next, s.clock, 0
 		s.storeCursor(q, now)
 	}
 }
@@ -113,13 +117,15 @@ type CursorInfo struct {
 	Missed  uint64 // messages from Next on that retention has removed
 	Oldest  int64  // arrival of the first of the Lag messages in Unix ms; 0 if there is none
 	Updated int64  // when the cursor last moved, in Unix ms
+	Origin  uint64 // see CopyToStream.Origins; 0 unless a copy has last moved the cursor
 }
 
 func (c cursor) info(q *queue) CursorInfo {
 	from := max(c.next, q.firstRetained())
 	oldest, _ := q.messages.Next(from)
 	return CursorInfo{Name: c.name, Number: c.number, Next: c.next, Missed: from - c.next, Updated: c.updated,
-		Lag: min(q.messages.NextSequence()-from, q.messages.Len()), Oldest: q.messages.ArrivalOf(oldest)}
+		Lag: min(q.messages.NextSequence()-from, q.messages.Len()), Oldest: q.messages.ArrivalOf(oldest),
+		Origin: c.origin}
 }
 
 // Cursor looks up a cursor of a stream.
@@ -165,9 +171,17 @@ type cursorImage struct {
 	Name          string
 	Next          uint64
 	Updated       int64
+	origin        uint64 // encoded in sectionV30
 }
 
-func compareCursorImages(a, b cursorImage) int { return cmp.Compare(a.Number, b.Number) }
+// sortCursors replaces the image's cursors with a sorted copy, and lists their origins in that order.
+func (i *image) sortCursors() {
+	i.streams.Cursors = slices.SortedFunc(slices.Values(i.streams.Cursors),
+		func(a, b cursorImage) int { return cmp.Compare(a.Number, b.Number) })
+	for _, c := range i.streams.Cursors {
+		i.v30.CursorOrigins = append(i.v30.CursorOrigins, c.origin)
+	}
+}
 
 // streamsSection captures the section. The result shares only immutable data with the state.
 func (s *state) streamsSection() streamsSection {
@@ -175,21 +189,24 @@ func (s *state) streamsSection() streamsSection {
 	for _, q := range s.streams {
 		for _, c := range q.stream.cursors {
 			i.Cursors = append(i.Cursors, cursorImage{Queue: q.number, Number: c.number, Name: c.name, Next: c.next,
-				Updated: c.updated})
+				Updated: c.updated, origin: c.origin})
 		}
 	}
 	return i
 }
 
 // restoreStreams adds the section to a state that has its queues.
-func (s *state) restoreStreams(i *streamsSection) error {
+func (s *state) restoreStreams(i *streamsSection, origins []uint64) error {
 	s.trimmed = i.Trimmed
-	for _, c := range i.Cursors {
+	for n, c := range i.Cursors {
 		q := s.streams[c.Queue]
 		if q == nil {
 			return imagecheck.Missing("cursor", c.Number, "stream", c.Queue)
 		}
-		s.storeCursor(q, cursor{name: c.Name, number: c.Number, next: c.Next, updated: c.Updated})
+		if n < len(origins) {
+			c.origin = origins[n]
+		}
+		s.storeCursor(q, cursor{name: c.Name, number: c.Number, next: c.Next, updated: c.Updated, origin: c.origin})
 	}
 	return nil
 }

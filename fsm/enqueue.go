@@ -102,7 +102,8 @@ const MaxCopiedSequence = 1 << 52
 
 // checkCopy returns the stream of a command that is valid and continues at its cursor.
 func (s *state) checkCopy(c *CopyToStream) (*queue, Result) {
-	if len(c.Messages) == 0 || len(c.Sequences) != len(c.Messages) {
+	if len(c.Messages) == 0 || len(c.Sequences) != len(c.Messages) ||
+		len(c.Origins) != 0 && len(c.Origins) != len(c.Messages) {
 		return nil, refuse(PreconditionFailed, "a copy needs messages, each with an offset")
 	}
 	next := c.From
@@ -138,7 +139,10 @@ func (s *state) applyCopyToStream(c *CopyToStream) Result {
 	if !exists {
 		at = cursor{name: strings.Clone(c.Cursor), number: s.nextNumber()}
 	}
-	at.next, at.updated = c.Sequences[r.Messages-1]+1, s.clock
+	at.next, at.updated, at.origin = c.Sequences[r.Messages-1]+1, s.clock, 0
+	if len(c.Origins) > 0 {
+		at.origin = c.Origins[r.Messages-1]
+	}
 	s.storeCursor(q, at)
 	return r
 }

@@ -75,6 +75,7 @@ const (
 	LevelClients         = feature.Clients
 	LevelHold            = feature.Hold
 	LevelWorkQueues      = feature.WorkQueues
+	LevelCopyOrigins     = feature.CopyOrigins
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

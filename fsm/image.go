@@ -224,7 +224,7 @@ func (v *stateView) complete() *image {
 		i.Exchanges = append(i.Exchanges, exchangeImage{Number: e.number, Vhost: e.vhost.number, Name: e.name, Kind: e.kind,
 			Durable: e.durable, AutoDelete: e.autoDelete, Internal: e.internal, Arguments: e.arguments})
 	}
-	i.streams.Cursors = slices.SortedFunc(slices.Values(i.streams.Cursors), compareCursorImages)
+	i.sortCursors()
 	i.Users = slices.SortedFunc(slices.Values(i.Users), func(a, b userImage) int { return strings.Compare(a.Name, b.Name) })
 	i.Queues = make([]queueImage, len(v.queues))
 	for n := range v.queues {

@@ -115,7 +115,7 @@ func (i *image) fill(s *state, queues map[uint64]*msgstore.Queue) error {
 		}
 		s.insertBinding(object)
 	}
-	if err := s.restoreStreams(&i.streams); err != nil {
+	if err := s.restoreStreams(&i.streams, i.v30.CursorOrigins); err != nil {
 		return err
 	}
 	if err := s.loadAfterTopology(i); err != nil {

@@ -89,10 +89,11 @@ type sectionV30 struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
 
-	Combinable   policy.CombinableImages
-	DelayIDLimit uint32
-	DelayOrigins [][]byte         // one for each of workQueuesSection.DelayIDs
-	Uncounted    []uncountedImage // ascending by queue
+	Combinable    policy.CombinableImages
+	DelayIDLimit  uint32
+	DelayOrigins  [][]byte         // one for each of workQueuesSection.DelayIDs
+	Uncounted     []uncountedImage // ascending by queue
+	CursorOrigins []uint64         // one for each of streamsSection.Cursors
 }
 
 // eachSection calls code, which encodes or decodes, for each msgpack array that an image of the

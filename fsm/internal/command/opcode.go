@@ -232,6 +232,12 @@ func RequiredLevel(c Command) uint16 {
 		}
 	case *Move:
 		return RequiredLevel(*c)
+	case CopyToStream:
+		if len(c.Origins) > 0 {
+			return feature.CopyOrigins
+		}
+	case *CopyToStream:
+		return RequiredLevel(*c)
 	case BeginRestore:
 		if c.Replace {
 			return feature.Hold

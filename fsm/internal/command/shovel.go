@@ -67,34 +67,62 @@ type CopyToStream struct {
 	Sequences []uint64 // one for each message; the first is at least From
 	Cursor    string
 	From      uint64
+	// Origins is empty, or has a value for each message by which the copier recognizes the other stream.
+	// The cursor keeps that of the last copied message. It needs feature level 28.
+	Origins []uint64
 }
 
 func (CopyToStream) opcode() Opcode { return OpCopyToStream }
 
 func (c CopyToStream) appendTo(b []byte) []byte {
-	b = wire.AppendUint(c.Enqueue.appendTo(wire.AppendArray(b, 4)), uint64(len(c.Sequences)))
-	for _, sequence := range c.Sequences {
-		b = wire.AppendUint(b, sequence)
+	fields := 4
+	if len(c.Origins) > 0 {
+		fields = 5
 	}
-	return wire.AppendUint(wire.AppendString(b, c.Cursor), c.From)
+	b = appendPerMessage(c.Enqueue.appendTo(wire.AppendArray(b, fields)), c.Sequences)
+	b = wire.AppendUint(wire.AppendString(b, c.Cursor), c.From)
+	if len(c.Origins) > 0 {
+		b = appendPerMessage(b, c.Origins)
+	}
+	return b
 }
 
-func (c *CopyToStream) size() int { return c.Enqueue.size() + 9*len(c.Sequences) + len(c.Cursor) }
+func (c *CopyToStream) size() int {
+	return c.Enqueue.size() + 9*(len(c.Sequences)+len(c.Origins)) + len(c.Cursor)
+}
 
 func decodeCopyToStream(d *Decoder) Command {
-	d.ExpectArray(4)
-	c := &CopyToStream{Enqueue: *d.enqueue()}
+	fields := d.Array()
+	c := &CopyToStream{Enqueue: *d.enqueue(), Sequences: d.perMessage(), Cursor: d.Str(), From: d.Uint()}
+	if fields == 5 {
+		c.Origins = d.perMessage()
+	}
+	if fields != 4 && len(c.Origins) == 0 {
+		d.Fail()
+	}
+	return c
+}
+
+func appendPerMessage(b []byte, values []uint64) []byte {
+	b = wire.AppendUint(b, uint64(len(values)))
+	for _, v := range values {
+		b = wire.AppendUint(b, v)
+	}
+	return b
+}
+
+// perMessage reads a value for each message of an Enqueue.
+func (d *Decoder) perMessage() []uint64 {
 	n := d.Uint()
 	if n > MaxEnqueued {
 		d.Fail()
-		return c
+		return nil
 	}
-	c.Sequences = make([]uint64, n)
-	for i := range c.Sequences {
-		c.Sequences[i] = d.Uint()
+	values := make([]uint64, n)
+	for i := range values {
+		values[i] = d.Uint()
 	}
-	c.Cursor, c.From = d.Str(), d.Uint()
-	return c
+	return values
 }
 
 // PutShovelPosition stores a shovel's position. It fails with NotFound if the shovel does not exist

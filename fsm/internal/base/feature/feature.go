@@ -173,4 +173,6 @@ const (
 	// deletion or a purge can spare the messages that are newer than its preview, and a full table of
 	// counts turns no requeue into a failure.
 	Guards = 28
+	// CopyOrigins is the level from which the cursor of a stream's copy identifies the source stream.
+	CopyOrigins = 28
 )
