@@ -17,7 +17,8 @@
 //
 // A stream does not remember acknowledgements, so a streamReader tells each consumer where to start.
 // It replicates its position before each acknowledgement. With dest-stream-cursor, the position is a
-// cursor of the destination instead, which moves in the same command as the messages.
+// cursor of the destination instead, which moves in the same command as the messages. A position also
+// identifies its stream, because one that is declared again counts from 0: see stream_resume.go.
 //
 // A federation link is a Managed shovel: its Driver names the source queue and rewrites the messages.
 //

@@ -34,8 +34,13 @@ type message struct {
 	body                 []byte
 	size                 int    // bytes charged to the inbox
 	offset, after        uint64 // in a source stream: its own offset, and the position before it
+	origin               uint64 // identifies that stream: see position.Digest and position.Number
 	confirmed            bool
 	unreserve            func() // releases the memory reserved for sending the body; may be nil
+
+	// These fields are set only by a remote source.
+	checksum uint32 // of the body
+	arrived  time.Time
 
 	file *spool.File // holds the body and then the properties, while they are not in memory
 	// stored reads the body, if that was left in a local source or in its file. Such a message is sent alone.

@@ -151,18 +151,18 @@ func (d *localDestination) enqueue(ctx context.Context, queue string, batch []*m
 	return err
 }
 
-// copied returns the offset of dest-stream-cursor, or 0 if that cursor does not exist.
-func (d *localDestination) copied(ctx context.Context) (uint64, error) {
+// copied returns dest-stream-cursor, which is zero if it does not exist.
+func (d *localDestination) copied(ctx context.Context) (broker.CursorState, error) {
 	if r := fsm.CheckCursorName(d.to.StreamCursor); r.Code != fsm.OK {
-		return 0, fatalError{errors.New("dest-stream-cursor: " + r.Message)}
+		return broker.CursorState{}, fatalError{errors.New("dest-stream-cursor: " + r.Message)}
 	}
 	cursors, err := d.session.Cursors(ctx, d.to.Queue)
 	for _, c := range cursors {
 		if c.Name == d.to.StreamCursor {
-			return c.Offset, nil
+			return c, nil
 		}
 	}
-	return 0, err
+	return broker.CursorState{}, err
 }
 
 // copy fails with errStartOver if the cursor is not where the batch continues, as after an earlier
@@ -171,6 +171,7 @@ func (d *localDestination) copy(ctx context.Context, batch []*message, list []br
 	c := broker.StreamCopy{Cursor: d.to.StreamCursor, From: batch[0].after}
 	for _, m := range batch {
 		c.Offsets = append(c.Offsets, m.offset)
+		c.Origins = append(c.Origins, m.origin)
 	}
 	n, err := d.session.CopyToStream(ctx, d.to.Queue, list, c)
 	for _, m := range batch[:n] {

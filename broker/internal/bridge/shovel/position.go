@@ -22,6 +22,9 @@ type position struct {
 	// Number identifies a local stream: its queue number less that of its vhost, which unlike the
 	// number itself is the same after a restore. It is 0 if unknown.
 	Number uint64 `json:"queue,omitempty"`
+	// Digest identifies a remote stream by its message at offset Next-1. It is 0 if unknown.
+	Digest uint64 `json:"digest,omitempty"`
+	Read   int64  `json:"read,omitempty"` // when that message was read, in Unix seconds
 }
 
 // identify returns a digest of the keys that give a position its meaning. A position that was stored

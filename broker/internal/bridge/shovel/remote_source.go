@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/bridge/shovel/amqpclient"
 	"github.com/warrenmq/warren/broker/internal/format/spec"
@@ -27,6 +28,8 @@ type remoteSource struct {
 	expecting atomic.Bool // messages have been requested
 	gotten    chan int    // for each reply to basic.get, the messages left, or -1 if there was none
 	watching  sync.WaitGroup
+	probe     atomic.Pointer[probe] // the latest one; nil before the first
+	probed    *probe                // the one that next belongs to, or nil
 }
 
 // reserveFunc is the type of Broker.ReserveIncoming.
@@ -60,6 +63,11 @@ func (s *remoteSource) close(ctx context.Context) error {
 
 // Admit implements amqpclient.Handler.
 func (s *remoteSource) Admit(m amqp091.Method, properties, body int) bool {
+	s.probed = s.probe.Load().claim(m)
+	if s.probed != nil {
+		s.next = new(message)
+		return true
+	}
 	if m.ID() == amqp091.BasicReturnID || !s.expecting.Load() {
 		return false
 	}
@@ -88,10 +96,16 @@ func (s *remoteSource) Admit(m amqp091.Method, properties, body int) bool {
 
 // Divert implements amqpclient.Diverter.
 func (s *remoteSource) Divert() func(part []byte) {
-	if s.next.file == nil {
+	m := s.next
+	if m.file == nil && s.probed == nil {
 		return nil
 	}
-	return s.next.file.Append
+	return func(part []byte) {
+		m.checksum = checksum(m.checksum, part)
+		if m.file != nil {
+			m.file.Append(part)
+		}
+	}
 }
 
 // Message implements amqpclient.Handler.
@@ -104,6 +118,12 @@ func (s *remoteSource) Message(method amqp091.Method, properties amqp091.Propert
 	case *amqp091.BasicGetOk:
 		m.tag, m.redelivered, m.exchange, m.routingKey = d.DeliveryTag, d.Redelivered, d.Exchange, d.RoutingKey
 		defer s.answerGet(int(min(d.MessageCount, maxGets)))
+	}
+	m.checksum, m.arrived = checksum(m.checksum, body), time.Now()
+	if s.probed != nil {
+		m.properties = properties
+		s.probed.deliver(m)
+		return
 	}
 	if m.deliveries = deliveryCount(properties, m.redelivered); m.file == nil {
 		m.properties, m.body = properties, body

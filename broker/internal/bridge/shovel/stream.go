@@ -46,13 +46,15 @@ type streamReader struct {
 	kind     sourceKind
 	fresh    bool           // Since was set just now, so the definition's start still applies
 	after    uint64         // for a copy: the destination's cursor once all admitted messages are in
+	copiedOf uint64         // for a copy: the Number of the local stream that the cursor belongs to, or 0
 	inFlight []offsetRecord // admitted messages from Next on, in order of their tags
 	reached  bool           // every message below End is admitted
 }
 
 type offsetRecord struct {
-	tag, offset uint64
-	acked       bool
+	tag, offset, origin uint64
+	arrived             time.Time
+	acked               bool
 }
 
 // newStreamReader returns a reader at the stored position.
@@ -72,9 +74,18 @@ func (r *streamReader) load() {
 func (r *streamReader) copies() bool { return r.store.copies }
 
 // resumeCopy sets the position of a copy to its destination's cursor, which is 0 if there is none.
-func (r *streamReader) resumeCopy(cursor uint64) {
+// origin is that of the last copied message, or 0 if it is unknown.
+func (r *streamReader) resumeCopy(cursor, origin uint64) {
+	known := r.Next
 	if r.after, r.Next = cursor, r.first; cursor > 0 {
 		r.Next = &cursor
+	}
+	if known == nil || r.Next == nil || *known != *r.Next {
+		r.Digest = 0
+	}
+	r.copiedOf = origin
+	if isDigest(origin) {
+		r.Digest, r.copiedOf = origin, 0
 	}
 }
 
@@ -113,10 +124,11 @@ func (r *streamReader) open(s source) error {
 	if l, ok := s.(*localSource); ok {
 		relative = number - l.session.Vhost.Number
 	}
-	replaced := r.number != 0 && number != r.number || r.Number != 0 && relative != r.Number
+	replaced := r.number != 0 && number != r.number || r.Number != 0 && relative != r.Number ||
+		local && r.copiedOf != 0 && relative != r.copiedOf
 	if r.number, r.Number = number, relative; replaced || local && r.Next != nil && *r.Next > end {
 		if r.copies() && r.after > 0 {
-			return wentBack(end, r.after)
+			return wentBack(r.after)
 		}
 		r.restart()
 	}
@@ -132,9 +144,9 @@ func (r *streamReader) open(s source) error {
 
 var errNotStream = fatalError{errors.New("dest-stream-cursor needs a stream as src-queue")}
 
-func wentBack(offset, cursor uint64) error {
-	return fatalError{fmt.Errorf("the stream is at offset %d, but was copied up to %d; if it was declared again, "+
-		"delete the destination's cursor and restart the shovel", offset, cursor)}
+func wentBack(cursor uint64) error {
+	return fatalError{fmt.Errorf("the stream was copied up to %d, but now has other messages; if it was declared "+
+		"again, delete the destination's cursor and restart the shovel", cursor)}
 }
 
 func (r *streamReader) start() amqp091.Value {
@@ -202,7 +214,7 @@ func (r *streamReader) expectsMore() bool {
 func (r *streamReader) save(ctx context.Context) error {
 	p := r.position
 	if r.copies() {
-		p.Next = r.first
+		p.Next, p.Digest, p.Read = r.first, 0, 0
 		if r.store.stored == "" && p.Number == 0 && p.Since == 0 && (p.Next == nil || *p.Next == 0) {
 			return nil // the definition and the cursor say as much
 		}
@@ -226,12 +238,17 @@ func (r *streamReader) consume(ctx context.Context, s source, queue string, pref
 	}
 	r.fresh = false
 	err := s.consume(ctx, queue, prefetch, arguments)
+	_, positioned := arguments.Lookup(streamarg.OffsetName)
+	r.accepted = err == nil && positioned
+	return r.checkRefusal(err)
+}
+
+// checkRefusal returns a consumer's error, or errStartOver if that shows the queue to be no stream.
+func (r *streamReader) checkRefusal(err error) error {
 	if r.kind == maybeStream && refusesOffset(err) {
 		r.refused = true
 		return errStartOver
 	}
-	_, positioned := arguments.Lookup(streamarg.OffsetName)
-	r.accepted = err == nil && positioned
 	return err
 }
 
@@ -267,7 +284,7 @@ func (r *streamReader) admit(ctx context.Context, batch []*message) (int, error)
 		case !ok:
 			continue
 		case r.copies() && offset < r.after:
-			return 0, wentBack(offset, r.after)
+			return 0, wentBack(r.after)
 		case r.bounded() && offset >= *r.End:
 			r.reached = true
 			return i, nil
@@ -277,8 +294,12 @@ func (r *streamReader) admit(ctx context.Context, batch []*message) (int, error)
 				return 0, err
 			}
 		}
+		m.origin = r.Number
+		if !m.arrived.IsZero() {
+			m.origin = digest(m)
+		}
 		m.offset, m.after, r.after = offset, r.after, offset+1
-		r.inFlight = append(r.inFlight, offsetRecord{tag: m.tag, offset: offset})
+		r.inFlight = append(r.inFlight, offsetRecord{tag: m.tag, offset: offset, origin: m.origin, arrived: m.arrived})
 		r.reached = r.reached || r.bounded() && offset+1 == *r.End
 	}
 	return len(batch), nil
@@ -298,7 +319,11 @@ func (r *streamReader) ack(ctx context.Context, tags []uint64) error {
 	if n == 0 {
 		return nil
 	}
-	r.Next, r.inFlight = new(r.inFlight[n-1].offset+1), r.inFlight[n:]
+	last := r.inFlight[n-1]
+	r.Next, r.Digest, r.inFlight = new(last.offset+1), 0, r.inFlight[n:]
+	if isDigest(last.origin) {
+		r.Digest, r.Read = last.origin, r.now().Add(-time.Since(last.arrived)).Unix()
+	}
 	return r.save(ctx)
 }
 

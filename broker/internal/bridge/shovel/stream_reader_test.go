@@ -30,7 +30,7 @@ func TestCopyFromNextKeepsItsStartUntilItHasACursor(t *testing.T) {
 	r := &streamReader{store: &positionStore{copies: true},
 		from: &spec.Source{End: spec.End{Queue: "in"}, ConsumerArguments: withOffset(nil, "next")}}
 	for _, end := range []uint64{3, 8} {
-		r.resumeCopy(0)
+		r.resumeCopy(0, 0)
 		if err := r.open(streamAt{end: end}); err != nil || *r.Next != 3 {
 			t.Fatalf("with the stream at %d, the copy starts at %d (error %v), want 3", end, *r.Next, err)
 		}

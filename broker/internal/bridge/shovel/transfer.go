@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"slices"
 	"sync/atomic"
@@ -33,6 +34,7 @@ type transfer struct {
 	demand   Demand         // may be nil
 	progress *progress
 	stream   *streamReader
+	log      *slog.Logger
 
 	remote      *remoteSource // source, if it is a consumer of another broker
 	openSource  func(*inbox) (source, error)
@@ -112,14 +114,19 @@ func (t *transfer) run(started func()) error {
 	return nil
 }
 
-// round starts a consumer and forwards messages until it has been cancelled.
+// round starts a consumer and forwards messages until it has been cancelled. It starts none while a
+// remote stream is empty.
 func (t *transfer) round(started func()) error {
 	t.prefetch = int(min(uint64(max(t.wantedPrefetch(), 1)), t.progress.remaining()))
 	t.ackable, t.inherited, t.cancelled, t.resized = t.progress.remaining()-uint64(t.prefetch), 0, false, false
-	if err := t.stream.consume(t.running, t.source, t.queue, t.prefetch); err != nil {
+	consuming, err := t.resume()
+	if err != nil {
 		return sourceError(err)
 	}
 	started()
+	if !consuming {
+		return nil
+	}
 	for {
 		if err := t.outlet.connect(t.lifetime); err != nil {
 			return err

@@ -97,6 +97,9 @@ func testFixture(t *testing.T, name string, v variant) {
 	n.inEachVhost(t, checkNewUser)
 	n.inEachVhost(t, func(s *session) { checkProducerScope(n.Machine(), s, level >= fsm.LevelScopedProducers) })
 	n.inEachImported(t, level, func(s *session) { checkImported(n.Machine(), s) })
+	if level >= fsm.LevelCopyOrigins {
+		n.inEachVhost(t, func(s *session) { checkCopyOrigin(n.Machine(), s) })
+	}
 	if level >= levelShovelTies {
 		n.inEachVhost(t, func(s *session) { checkShovelTies(n.Machine(), s) })
 	}

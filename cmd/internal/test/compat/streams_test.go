@@ -106,5 +106,15 @@ func checkStreams(m *fsm.Machine, s *session) {
 	s.nextOffset(s.consumeStream("copy", table{"x-stream-offset": "first"}))
 }
 
+// checkCopyOrigin checks that the cursor of the copy still identifies its source.
+func checkCopyOrigin(m *fsm.Machine, s *session) {
+	v, _ := m.Vhost(s.vhost)
+	source, _ := m.Queue(v.Number, "original")
+	target, _ := m.Queue(v.Number, "copy")
+	if c, _ := m.Cursor(target.Number, "copied"); c.Origin != source.Number-v.Number {
+		s.t.Errorf("the copy in %s has the origin %d, want %d", s.vhost, c.Origin, source.Number-v.Number)
+	}
+}
+
 // checkStreamsAged checks the state after the one-hour retention has ended.
 func checkStreamsAged(s *session) { s.awaitIDs("aging", "") }

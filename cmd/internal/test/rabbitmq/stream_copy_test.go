@@ -171,4 +171,28 @@ func testStreamShovels(t *testing.T, rabbit *broker) {
 			t.Errorf("%s has %d messages, want %d", queue, got, want)
 		}
 	}
+
+	// The stream is declared again while Warren is down: first shorter, then longer than its predecessor.
+	w.put(t, `{"durable": true, "arguments": {"x-queue-type": "stream"}}`, "queues", "/", "copy")
+	define("copy", `"dest-keep-route": true, "dest-stream-cursor": "c"`)
+	awaitState("copy", "running", 520)
+	total := 520
+	for _, length := range []int{30, 600} {
+		must(t, w.nodes.Kill(node))
+		_, err = ch.QueueDelete("feed", false, false, false)
+		must(t, err)
+		_, err = ch.QueueDeclare("feed", true, false, false, false, amqp.Table{"x-queue-type": "stream"})
+		must(t, err)
+		appendNumbered(t, ch, "", "feed", total, total+length)
+		total += length
+		must(t, w.nodes.Start(node))
+		awaitState("all", "running", length)
+		awaitState("plain", "running", length)
+		awaitState("copy", "terminated", 0)
+		for queue, want := range map[string]int{"all": total, "plain": total - 500, "copy": 520} {
+			if got := w.length(t, "/", queue); got != want {
+				t.Errorf("after a new stream of %d messages, %s has %d, want %d", length, queue, got, want)
+			}
+		}
+	}
 }
