@@ -45,7 +45,11 @@ func (k *task) uncopied() int64 {
 	if d.hidesBatches && k.to != nil && k.to.isStream() {
 		byGaps = max(d.retained-readable, 0) + k.to.Stream.Next - k.to.Stream.First - k.to.messages()
 	}
-	return max(inThisRun, byCounts, byGaps)
+	var byComparison int64
+	if d.lastDropped {
+		byComparison = 1
+	}
+	return max(inThisRun, byCounts, byGaps, byComparison)
 }
 
 // whyUncopied names the likeliest cause of the offsets that uncopied counts.

@@ -41,6 +41,7 @@ func sampleOf(d amqp.Delivery) (s sample, hasOffset bool) {
 type witness struct {
 	sample
 	changed bool // the source has had another message at the offset of an earlier witness
+	dropped bool // see copyState.lastDropped
 }
 
 // offsetToCompare returns the offset that checkRestart needs from the source, or -1.
@@ -58,7 +59,7 @@ func (s *streams) checkRestart(ctx context.Context, id queueID, c copyState) (re
 	w, known := s.witnesses[id]
 	switch {
 	case c.copied == 0:
-		w.changed = false
+		w = witness{}
 		delete(s.witnesses, id)
 	case c.end == 0:
 	case c.end < c.copied || c.end <= c.compare: // not remembered, because a replica may only lag
@@ -67,7 +68,7 @@ func (s *streams) checkRestart(ctx context.Context, id queueID, c copyState) (re
 	case known:
 		w.changed = w.changed || c.compared != w.sample
 	default:
-		absent, err := s.warrenLacks(ctx, id, c.compared.fingerprint, c.compare)
+		absent, trimmed, err := s.warrenLacks(ctx, id, c.compared.fingerprint, c.compare)
 		if err != nil && (adminapi.Temporary(err) || ctx.Err() != nil) {
 			return "", inWarren(err)
 		}
@@ -75,10 +76,10 @@ func (s *streams) checkRestart(ctx context.Context, id queueID, c copyState) (re
 			return "Warren does not show the last copied message, which needs read permission on the stream: " +
 				err.Error(), nil
 		}
-		w.changed = absent
+		w.changed, w.dropped = absent && !trimmed, absent && trimmed
 	}
 	if c.end > 0 {
-		s.witnesses[id] = witness{c.last, w.changed}
+		s.witnesses[id] = witness{c.last, w.changed, w.dropped}
 	}
 	if w.changed {
 		return s.restarted(c), nil
@@ -91,30 +92,31 @@ func (s *streams) restarted(c copyState) string {
 		"declared again at the source, delete it or its cursor %s in Warren", c.end, c.copied, s.cursor)
 }
 
-// warrenLacks reports whether the copy of the message at a source offset is absent from Warren's stream.
-// It is false if retention may have removed it. Other messages can have shifted the copy to a higher
-// offset, which is usually near the end.
-func (s *streams) warrenLacks(ctx context.Context, id queueID, want fingerprint, offset int64) (bool, error) {
+// warrenLacks reports whether the copy of the message at a source offset is absent from Warren's stream,
+// and whether retention may have removed it. Other messages can have shifted the copy to a higher offset,
+// which is usually near the end.
+func (s *streams) warrenLacks(ctx context.Context, id queueID, want fingerprint, offset int64) (absent, trimmed bool, err error) {
 	page, err := s.peekWarren(ctx, id, offset)
-	if err != nil || len(page.Messages) == 0 || page.Messages[0].Offset > offset {
-		return false, err
+	if err != nil || page.has(want) {
+		return false, false, err
 	}
-	if page.has(want) {
-		return false, nil
+	if len(page.Messages) == 0 {
+		return true, true, nil
 	}
+	trimmed, offset = page.Messages[0].Offset > offset, page.Messages[0].Offset
 	end := page.Last
 	for from, upto := end, int64(math.MaxInt64); from > offset; upto = from {
 		from = max(from-max(end-from, searchPage), offset)
 		for at := from; at < upto; at = page.Next - 1 {
 			if page, err = s.peekWarren(ctx, id, at); err != nil || page.has(want) {
-				return false, err
+				return false, false, err
 			}
 			if page.Next == 0 {
 				break
 			}
 		}
 	}
-	return true, nil
+	return true, trimmed, nil
 }
 
 // peekedPage is a part of a stream in Warren. Next and Last are sequences, which exceed offsets by 1.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -105,4 +106,26 @@ func TestCopyDoesNotContinueUnlessItCanBeCompared(t *testing.T) {
 	wantLeft(t, result, "log", 1, "read permission")
 	to.put(`{"configure": "", "write": "", "read": ".*"}`, "permissions", "/", "operator")
 	wantCopied(t, o, 1)
+}
+
+// Warren's own messages make up for the number of those that its retention has removed.
+func TestRestartedStreamIsNoticedAfterWarrensRetention(t *testing.T) {
+	for name, length := range map[string]int{"as long": 1, "longer": 2} {
+		t.Run(name, func(t *testing.T) {
+			from, to, o := startStreamPair(t)
+			from.appendAll("log", amqp.Publishing{MessageId: "old"})
+			wantCopied(t, o, 1)
+			to.fill("log", 100, streamType)
+			to.put(`{"pattern": "log", "apply-to": "streams", "definition": {"max-length-bytes": 2000}}`, "policies", "/", "small")
+			await(t, "Warren's retention", func() bool { return to.messages("log") < 100 })
+			from.remove("queues", "/", "log")
+			from.fill("log", length, streamType)
+			from.put(`{"pattern": "log", "apply-to": "streams", "definition": {"max-length-bytes": 2000}}`, "policies", "/", "small")
+			o.Stall = time.Second
+			_, result := migrate(t, o)
+			if result.Complete || result.Moved != 0 {
+				t.Errorf("the result is %+v", result)
+			}
+		})
+	}
 }

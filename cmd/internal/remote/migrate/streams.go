@@ -24,6 +24,9 @@ type copyState struct {
 	// compared is the first message from the offset compare on, if that offset is within the extent.
 	compare  int64
 	compared sample
+	// lastDropped is true if the source has the last copied offset, and Warren's retention has removed
+	// it. Only the shovel can then tell whether the stream was declared again.
+	lastDropped bool
 }
 
 // remaining returns the number of offsets to copy, which exceeds that of messages if there are gaps.
@@ -95,6 +98,7 @@ func (s *streams) count(ctx context.Context, source []*queue, warren map[queueID
 					return err
 				}
 			}
+			d.lastDropped = s.witnesses[id].dropped
 			if err := s.countEmpty(ctx, id, &d.copyState); err != nil {
 				return atSource(err)
 			}
