@@ -78,6 +78,11 @@ func TestReplacedStreamIsRecognizedByAnyPartOfAMessage(t *testing.T) {
 				for i, m := range pair {
 					r.from.PutWith("", "in", m.body, m.properties)
 					r.home.awaitStatus(status{State: "running", Forwarded: i + 1})
+					r.home.cutLinks()
+					advance(20 * time.Second)
+					if got := r.home.awaitStatus(status{State: "running"}); got.Forwarded != i+1 {
+						t.Fatalf("after a reconnection, %d messages are forwarded, want %d", got.Forwarded, i+1)
+					}
 					r.recreateSource()
 				}
 			})
