@@ -55,7 +55,7 @@ func (s *streams) offsetToCompare(id queueID, copied int64) int64 {
 // checkRestart returns why the copy of a measured stream must not continue, or "". The first check
 // compares the last copied message on both sides. Later checks read the source's last message of the
 // previous check again.
-func (s *streams) checkRestart(ctx context.Context, id queueID, c copyState) (refusal string, err error) {
+func (s *streams) checkRestart(ctx context.Context, id queueID, c *copyState) (refusal string, err error) {
 	w, known := s.witnesses[id]
 	switch {
 	case c.copied == 0:
@@ -81,13 +81,16 @@ func (s *streams) checkRestart(ctx context.Context, id queueID, c copyState) (re
 	if c.end > 0 {
 		s.witnesses[id] = witness{c.last, w.changed, w.dropped}
 	}
+	c.lastDropped = w.dropped
 	if w.changed {
 		return s.restarted(c), nil
 	}
 	return "", nil
 }
 
-func (s *streams) restarted(c copyState) string {
+// restarted marks a stream as replaced, and returns the refusal.
+func (s *streams) restarted(c *copyState) string {
+	c.replaced = true
 	return fmt.Sprintf("the stream ends at offset %d, but was copied up to %d with other messages; if it was "+
 		"declared again at the source, delete it or its cursor %s in Warren", c.end, c.copied, s.cursor)
 }

@@ -52,7 +52,7 @@ func TestRestartedStreamIsRefusedAtAnyLength(t *testing.T) {
 				from.appendAll("log", c.new)
 			}
 			_, result := migrate(t, o)
-			wantLeft(t, result, "log", int64(c.length-1), "declared again")
+			wantLeft(t, result, "log", int64(c.length), "declared again")
 			if result.Complete || to.messages("log") != 1 {
 				t.Errorf("Warren has %d messages, and the result is %+v", to.messages("log"), result)
 			}
@@ -76,7 +76,7 @@ func TestFollowRefusesAStreamThatRestartsBetweenScans(t *testing.T) {
 		}
 	}})
 	must(t, err)
-	wantLeft(t, result, "log", 0, "declared again")
+	wantLeft(t, result, "log", 2, "declared again")
 	if result.Complete {
 		t.Error("the migration counts as complete")
 	}

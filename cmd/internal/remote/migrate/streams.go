@@ -24,13 +24,19 @@ type copyState struct {
 	// compared is the first message from the offset compare on, if that offset is within the extent.
 	compare  int64
 	compared sample
+	replaced bool // the copy belongs to an earlier stream of the same name
 	// lastDropped is true if the source has the last copied offset, and Warren's retention has removed
 	// it. Only the shovel can then tell whether the stream was declared again.
 	lastDropped bool
 }
 
 // remaining returns the number of offsets to copy, which exceeds that of messages if there are gaps.
-func (c copyState) remaining() int64 { return max(c.end-max(c.first, c.copied), 0) }
+func (c copyState) remaining() int64 {
+	if c.replaced {
+		return c.end - c.first
+	}
+	return max(c.end-max(c.first, c.copied), 0)
+}
 
 // streams counts what is left to copy of the source's streams. The progress of each copy is a cursor
 // of the stream in Warren, which the shovel moves together with the messages.
@@ -91,14 +97,13 @@ func (s *streams) count(ctx context.Context, source []*queue, warren map[queueID
 			if to := warren[id]; to != nil && d.copied == 0 {
 				d.crowded = to.Stream.Next > d.first
 			}
-			d.ready = d.remaining()
 			if d.refusal == "" {
 				var err error
-				if d.refusal, err = s.checkRestart(ctx, id, d.copyState); err != nil {
+				if d.refusal, err = s.checkRestart(ctx, id, &d.copyState); err != nil {
 					return err
 				}
 			}
-			d.lastDropped = s.witnesses[id].dropped
+			d.ready = d.remaining()
 			if err := s.countEmpty(ctx, id, &d.copyState); err != nil {
 				return atSource(err)
 			}

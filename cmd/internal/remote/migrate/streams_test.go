@@ -165,7 +165,7 @@ func TestStreamsThatCannotBeCopied(t *testing.T) {
 	from.fill("taken", 2, streamType)
 	to.fill("taken", 0, nil)
 	_, result := migrate(t, o)
-	wantLeft(t, result, "again", 0, "was copied up to 3")
+	wantLeft(t, result, "again", 1, "was copied up to 3")
 	wantLeft(t, result, "taken", 2, "is not a stream")
 	if result.Complete {
 		t.Error("the migration counts as complete")
