@@ -25,6 +25,8 @@ type position struct {
 	// Digest identifies a remote stream by its message at offset Next-1. It is 0 if unknown.
 	Digest uint64 `json:"digest,omitempty"`
 	Read   int64  `json:"read,omitempty"` // when that message was read, in Unix seconds
+	// Plain is set once a remote queue has shown that it is no stream.
+	Plain bool `json:"plain,omitempty"`
 }
 
 // identify returns a digest of the keys that give a position its meaning. A position that was stored

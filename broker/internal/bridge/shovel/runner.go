@@ -245,7 +245,7 @@ func (r *Runner) runShovel(running context.Context, j *job, definition *spec.Spe
 	} else {
 		s.stream = newStreamReader(&definition.Source,
 			&positionStore{watch: j.watch, parameter: &j.parameter, copies: definition.Destination.StreamCursor != ""},
-			r.config.Broker.Now)
+			r.config.Broker.Now, j.status.log)
 	}
 	if finished = s.run(running); finished {
 		s.deleteParameter(running)

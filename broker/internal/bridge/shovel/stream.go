@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -22,8 +23,8 @@ var errStartOver = errors.New("the shovel's position in the stream has changed")
 type sourceKind uint8
 
 const (
-	// maybeStream is a remote queue, whose type AMQP does not reveal. It is treated as a stream once a
-	// delivery has an offset, and until the broker refuses x-stream-offset.
+	// maybeStream is a remote queue, whose type AMQP does not reveal. It is treated as a stream until a
+	// delivery has no offset, or the broker refuses x-stream-offset.
 	maybeStream sourceKind = iota
 	isStream
 	notStream
@@ -36,6 +37,9 @@ type streamReader struct {
 	from  *spec.Source
 	store *positionStore
 	now   func() time.Time // the cluster's time, since this node's clock may be wrong
+	gaps  gapWarner
+	// selective is true if a filter or a cursor of the source decides which messages are delivered.
+	selective bool
 	position
 	refused  bool    // the broker has refused x-stream-offset
 	accepted bool    // the broker has accepted it on the current connection
@@ -58,8 +62,9 @@ type offsetRecord struct {
 }
 
 // newStreamReader returns a reader at the stored position.
-func newStreamReader(from *spec.Source, store *positionStore, now func() time.Time) *streamReader {
-	r := &streamReader{from: from, store: store, now: now}
+func newStreamReader(from *spec.Source, store *positionStore, now func() time.Time, log *slog.Logger) *streamReader {
+	r := &streamReader{from: from, store: store, now: now, gaps: gapWarner{log: log, queue: from.Queue}}
+	r.selective = r.hasArgument(streamarg.CursorName) || r.hasArgument(streamarg.FilterName)
 	r.load()
 	return r
 }
@@ -117,6 +122,10 @@ func (r *streamReader) open(s source) error {
 	if r.kind = kind; kind == notStream && r.copies() {
 		return errNotStream
 	}
+	r.gaps.reset(local)
+	if kind == maybeStream && r.Next == nil && r.Since == 0 && !r.Plain {
+		r.Since, r.fresh = r.now().Unix(), true
+	}
 	if kind != isStream {
 		return nil
 	}
@@ -145,8 +154,8 @@ func (r *streamReader) open(s source) error {
 var errNotStream = fatalError{errors.New("dest-stream-cursor needs a stream as src-queue")}
 
 func wentBack(cursor uint64) error {
-	return fatalError{fmt.Errorf("the stream was copied up to %d, but now has other messages; if it was declared "+
-		"again, delete the destination's cursor and restart the shovel", cursor)}
+	return fatalError{fmt.Errorf("the stream was copied up to %d, but has been replaced since; to append the new "+
+		"one, delete the cursor that dest-stream-cursor names, and restart the shovel", cursor)}
 }
 
 func (r *streamReader) start() amqp091.Value {
@@ -194,7 +203,7 @@ func (r *streamReader) bounded() bool {
 
 // begin stores the position before the connection's first consumer starts.
 func (r *streamReader) begin(ctx context.Context) error {
-	if r.kind != isStream {
+	if r.kind == notStream && !r.refused {
 		return nil
 	}
 	if !r.bounded() {
@@ -208,7 +217,7 @@ func (r *streamReader) begin(ctx context.Context) error {
 // expectsMore reports whether a message below End must still arrive. Otherwise, only a silent
 // consumer shows that there is none.
 func (r *streamReader) expectsMore() bool {
-	return !r.reached && r.Next != nil && !r.hasArgument(streamarg.CursorName) && !r.hasArgument(streamarg.FilterName)
+	return !r.reached && r.Next != nil && !r.selective
 }
 
 func (r *streamReader) save(ctx context.Context) error {
@@ -247,9 +256,16 @@ func (r *streamReader) consume(ctx context.Context, s source, queue string, pref
 func (r *streamReader) checkRefusal(err error) error {
 	if r.kind == maybeStream && refusesOffset(err) {
 		r.refused = true
+		r.becomePlain()
 		return errStartOver
 	}
 	return err
+}
+
+// becomePlain discards the position in a remote queue that has shown that it is no stream.
+func (r *streamReader) becomePlain() {
+	r.position = position{Source: r.Source, Plain: true}
+	r.kind, r.accepted, r.inFlight = notStream, false, nil
 }
 
 func refusesOffset(err error) bool {
@@ -281,6 +297,9 @@ func (r *streamReader) admit(ctx context.Context, batch []*message) (int, error)
 		switch {
 		case !ok && r.copies():
 			return 0, errNotStream
+		case !ok && r.kind == maybeStream:
+			r.becomePlain()
+			return len(batch), r.save(ctx)
 		case !ok:
 			continue
 		case r.copies() && offset < r.after:
@@ -293,6 +312,9 @@ func (r *streamReader) admit(ctx context.Context, batch []*message) (int, error)
 			if err := r.save(ctx); err != nil {
 				return 0, err
 			}
+		}
+		if !r.selective && (r.kind == isStream || r.accepted) {
+			r.gaps.observe(offset)
 		}
 		m.origin = r.Number
 		if !m.arrived.IsZero() {

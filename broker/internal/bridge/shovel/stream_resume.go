@@ -17,6 +17,9 @@ const clockTolerance = time.Minute
 func (t *transfer) resume() (consuming bool, err error) {
 	r := t.stream
 	consume := func() error { return r.consume(t.running, t.source, t.queue, t.prefetch) }
+	if r.Next != nil {
+		r.gaps.expected = *r.Next
+	}
 	if t.remote == nil || r.kind == notStream || r.Next == nil || *r.Next == 0 {
 		return true, consume()
 	}
@@ -69,7 +72,7 @@ func (t *transfer) checkShortStream() (empty bool, err error) {
 		return false, nil
 	case r.copies():
 		return false, fmt.Errorf("the stream was copied up to %d, but ends before that offset; its replica may "+
-			"lag, but if it was declared again, delete the destination's cursor", *r.Next)
+			"lag, but if it was declared again, delete the cursor that dest-stream-cursor names", *r.Next)
 	}
 	recent, err := t.remote.peek(t.running, t.queue, withOffset(nil, time.Unix(r.Read, 0).Add(-clockTolerance)))
 	switch {
@@ -90,6 +93,7 @@ func (t *transfer) readNewStream() error {
 	}
 	t.log.Warn("source stream was declared again, and is read from its start", "queue", t.queue, "offset", *r.Next)
 	r.restart()
+	r.gaps.expected = 0
 	if r.needsEnd() {
 		return errStartOver
 	}

@@ -144,7 +144,9 @@ func (t *transfer) readsStream() (bool, error) {
 	in.close()
 	_ = probe.close(t.draining)
 	if r.accepted = err == nil; refusesOffset(err) {
-		r.refused, r.kind, err = true, notStream, nil
+		r.refused = true
+		r.becomePlain()
+		return false, r.save(t.draining)
 	}
 	return r.accepted, err
 }

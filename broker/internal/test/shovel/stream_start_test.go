@@ -2,6 +2,8 @@ package shovel_test
 
 import (
 	"slices"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -103,5 +105,74 @@ func TestShovelThatIsSetAgainBeforeItsJobStopsStartsOver(t *testing.T) {
 		r.start(fromFirst)
 		r.awaitLength(8)
 		expectQueue(t, r.to, "out", slices.Repeat(numbers(0, 4), 2))
+	})
+}
+
+func TestStreamSourceWithoutArgumentsMissesNothingBeforeItsFirstMessage(t *testing.T) {
+	onStreams(t, func(t *testing.T, r *route) {
+		r.from.Fill("in", "old")
+		advance(2 * time.Second)
+		r.start(`"reconnect-delay":5`)
+		r.home.awaitStatus(status{State: "running"})
+		r.start(`"reconnect-delay":0,"src-consumer-args":{"x-priority":1}`) // which a stream refuses
+		r.home.awaitStatus(status{State: "terminated", Reason: "x-priority"})
+		r.from.Fill("in", "new")
+		advance(2 * time.Second)
+		r.failOver()
+		r.start()
+		r.home.awaitStatus(status{State: "running", Forwarded: 1})
+		expectQueue(t, r.to, "out", []string{"new"})
+	})
+}
+
+// The source refuses an offset for a queue by closing the channel, so the shovel connects once more.
+func TestQueueIsAskedForAnOffsetAtMostOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		bodies      []string
+		connections int
+	}{"idle": {nil, 4}, "after a delivery": {[]string{"0"}, 3}} {
+		t.Run(name, func(t *testing.T) {
+			onRoutes(t, []string{pull}, func(t *testing.T, r *route) {
+				r.from.Fill("in", c.bodies...)
+				for delay := range 3 { // each definition starts a new job
+					r.start(`"reconnect-delay":` + strconv.Itoa(1+delay))
+					advance(5 * time.Second)
+					r.home.awaitStatus(status{State: "running"})
+				}
+				r.home.mu.Lock()
+				defer r.home.mu.Unlock()
+				if got := len(r.home.conns); got != c.connections {
+					t.Errorf("the shovel has connected %d times, want %d", got, c.connections)
+				}
+			})
+		})
+	}
+}
+
+func TestShovelWarnsOfMessagesThatRetentionRemovedFirst(t *testing.T) {
+	const warning = "source stream skipped offsets"
+	onStreams(t, func(t *testing.T, r *route) {
+		r.from.Call(&amqp091.QueueDelete{Queue: "in"})
+		declare(t, r.from, "in", amqp091.Map{"x-queue-type": "stream", "x-max-age": "30s"})
+		awaitRetention := func() {
+			r.home.Await("the retention", func() bool { return r.from.Look("in").MessageCount == 0 })
+		}
+		r.from.Fill("in", "before", "the", "shovel")
+		awaitRetention()
+		r.from.Fill("in", "0")
+		r.start(fromFirst)
+		r.home.awaitStatus(status{State: "running", Forwarded: 1})
+		r.pauseShovel("first")
+		if strings.Contains(r.home.log.String(), warning) {
+			t.Error("the shovel warns of messages that preceded its start")
+		}
+		r.from.Fill("in", "1", "2")
+		awaitRetention()
+		r.from.Fill("in", "3")
+		r.start(fromFirst)
+		r.home.awaitStatus(status{State: "running", Forwarded: 1})
+		if log := r.home.log.String(); !strings.Contains(log, warning) || !strings.Contains(log, "offset=4 skipped=2") {
+			t.Errorf("the log has no warning of the offsets 4 and 5:\n%s", log)
+		}
 	})
 }
