@@ -159,10 +159,26 @@ func testStreamShovels(t *testing.T, rabbit *broker) {
 	awaitState("plain", "running", 10)
 	awaitState("all", "running", 510)
 
+	// These shovels have had no delivery that would show the type of their source.
+	types := []string{"stream", "classic", "quorum"}
+	for _, name := range types {
+		_, err := ch.QueueDeclare(name, true, false, false, false, amqp.Table{"x-queue-type": name})
+		must(t, err)
+		w.put(t, fmt.Sprintf(`{"value": {"src-uri": "amqp://%s/feed", "src-queue": %q, "dest-uri": "amqp://",
+			"dest-queue": %[2]q}}`, rabbit.amqp, name), "parameters", "shovel", "/", name)
+		awaitState(name, "running", 0)
+	}
+
 	node := w.status(t).Leader
 	must(t, w.nodes.Kill(node))
 	appendNumbered(t, ch, "", "feed", 510, 520)
+	for _, name := range types {
+		appendNumbered(t, ch, "", name, 0, 10)
+	}
 	must(t, w.nodes.Start(node))
+	for _, name := range types {
+		awaitState(name, "running", 10)
+	}
 	awaitState("plain", "running", 10)
 	awaitState("all", "running", 10)
 	for queue, want := range map[string]int{"length": 500, "count": 30, "all": 520, "plain": 20} {
