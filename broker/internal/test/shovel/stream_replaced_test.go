@@ -166,8 +166,10 @@ func TestShovelWaitsForASourceThatLags(t *testing.T) {
 		advance(2 * time.Minute)
 		r.forwardFive()
 
+		r.home.mu.Lock()
 		clear(r.home.links)
-		r.home.linkTo(replica)
+		r.home.mu.Unlock()
+		r.home.linkTo(replica) // at the address of the first link
 		r.home.cutLinks()
 		r.home.awaitStatus(status{State: "terminated", Reason: "ends before offset 4"})
 		behind.Fill("in", numbers(2, 7)...)
