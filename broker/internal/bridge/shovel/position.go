@@ -25,7 +25,8 @@ type position struct {
 	// Digest identifies a remote stream by its message at offset Next-1. It is 0 if unknown.
 	Digest uint64 `json:"digest,omitempty"`
 	Read   int64  `json:"read,omitempty"` // when that message was read, in Unix seconds
-	// Plain is set once a remote queue has shown that it is no stream.
+	// Plain is set if the source was last seen missing, or as a queue of another type. Every message of a
+	// stream with its name is then newer than the shovel.
 	Plain bool `json:"plain,omitempty"`
 }
 
@@ -73,6 +74,9 @@ func (s *positionStore) save(ctx context.Context, p position) error {
 	err := s.watch.PutShovelPosition(ctx, s.parameter, string(value), s.stored == "")
 	if hasCode(err, fsm.NotFound) && s.stored != "" {
 		return errStartOver
+	}
+	if p.Plain && hasCode(err, fsm.PreconditionFailed) { // a full table of parameters must not stop a queue
+		return nil
 	}
 	if err != nil && !hasCode(err, fsm.NotFound) { // a deleted shovel needs no position
 		return fmt.Errorf("store the position in the stream: %w", err)

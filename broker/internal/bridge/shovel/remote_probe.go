@@ -72,12 +72,17 @@ func (s *remoteSource) peek(ctx context.Context, queue string, arguments amqp091
 	}
 }
 
-// abandonProbe ends the probe, if there is one, by reopening the channel. That acknowledges nothing,
-// since the queue could be no stream, of a broker that ignores x-stream-offset.
+// abandonProbe ends the probe, if there is one.
 func (s *remoteSource) abandonProbe(ctx context.Context) error {
 	if s.probe.Load() == nil {
 		return nil
 	}
+	return s.reopenChannel(ctx)
+}
+
+// reopenChannel ends an examination of a stream. It acknowledges nothing, since the queue could be no
+// stream, of a broker that ignores x-stream-offset.
+func (s *remoteSource) reopenChannel(ctx context.Context) error {
 	_, err := amqpclient.Call[*amqp091.ChannelCloseOk](ctx, s.conn, &amqp091.ChannelClose{ReplyCode: uint16(amqp091.ReplySuccess)})
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -162,7 +163,10 @@ func (s *remoteSource) bind(ctx context.Context, queue, exchange, key string) er
 }
 
 func (s *remoteSource) inspect(string) (kind sourceKind, end, number uint64) {
-	return maybeStream, 0, 0
+	if strings.HasPrefix(s.conn.RabbitMQVersion(), "3.9.") {
+		return uncheckedKind, 0, 0
+	}
+	return unknownKind, 0, 0
 }
 
 func (s *remoteSource) consume(ctx context.Context, queue string, prefetch int, arguments amqp091.Table) error {

@@ -169,8 +169,7 @@ func (s *shovel) attempt() error {
 	hop := func() amqp091.Map { return describeHop(s.status.snapshot(), s.config.Broker.ClusterName()) }
 	rewriter := &rewriter{to: &s.spec.Destination, hop: hop, moves: s.spec.Source.Queue != ""}
 	t := &transfer{lifetime: s.lifetime, spec: s.spec, source: from, inbox: in, outlet: out, progress: progress,
-		stream: s.stream, rewrite: rewriter.apply, openSource: s.openSource, oneConsumer: &s.oneConsumer,
-		log: s.status.log}
+		stream: s.stream, rewrite: rewriter.apply, oneConsumer: &s.oneConsumer, log: s.status.log}
 	t.remote, _ = from.(*remoteSource)
 	if a := s.attachment; a != nil {
 		t.rewrite, t.demand = a.rewrite, a.Demand

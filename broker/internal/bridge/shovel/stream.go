@@ -19,17 +19,6 @@ import (
 // errStartOver ends an attempt that has not failed, but must be repeated from its beginning.
 var errStartOver = errors.New("the shovel's position in the stream has changed")
 
-// sourceKind is what a shovel knows about the type of its source queue.
-type sourceKind uint8
-
-const (
-	// maybeStream is a remote queue, whose type AMQP does not reveal. It is treated as a stream until a
-	// delivery has no offset, or the broker refuses x-stream-offset.
-	maybeStream sourceKind = iota
-	isStream
-	notStream
-)
-
 // streamReader follows a shovel's position in its source, and has no effect unless that is a stream.
 // A stream does not remember acknowledgements, so each consumer must say where to continue. The
 // reader lasts across connections.
@@ -41,13 +30,14 @@ type streamReader struct {
 	// selective is true if a filter or a cursor of the source decides which messages are delivered.
 	selective bool
 	position
-	refused  bool    // the broker has refused x-stream-offset
-	accepted bool    // the broker has accepted it on the current connection
-	number   uint64  // queue number of a local stream at the last connection; 0 if unknown
-	first    *uint64 // the offset that the definition's start stood for; nil if unknown
+	expectsStream bool    // the definition or a refusal suggests that a remote source is a stream
+	misjudged     bool    // the last consumer was meant for the wrong type of queue
+	number        uint64  // queue number of a local stream at the last connection; 0 if unknown
+	first         *uint64 // the offset that the definition's start stood for; nil if unknown
 
 	// These fields belong to the current connection.
-	kind     sourceKind
+	isStream bool
+	guessed  bool           // isStream may be wrong
 	fresh    bool           // Since was set just now, so the definition's start still applies
 	after    uint64         // for a copy: the destination's cursor once all admitted messages are in
 	copiedOf uint64         // for a copy: the Number of the local stream that the cursor belongs to, or 0
@@ -65,6 +55,7 @@ type offsetRecord struct {
 func newStreamReader(from *spec.Source, store *positionStore, now func() time.Time, log *slog.Logger) *streamReader {
 	r := &streamReader{from: from, store: store, now: now, gaps: gapWarner{log: log, queue: from.Queue}}
 	r.selective = r.hasArgument(streamarg.CursorName) || r.hasArgument(streamarg.FilterName)
+	r.expectsStream = declaresStream(from)
 	r.load()
 	return r
 }
@@ -94,9 +85,12 @@ func (r *streamReader) resumeCopy(cursor, origin uint64) {
 	}
 }
 
+// hasPosition reports whether the reader knows where to continue in a stream.
+func (r *streamReader) hasPosition() bool { return r.Next != nil || r.Since != 0 }
+
 // restart discards the position in a stream that was deleted, whose successor counts from 0.
 func (r *streamReader) restart() {
-	if r.after == 0 && r.first != nil && r.copies() || !r.copies() && (r.Next != nil || r.Since != 0) {
+	if r.after == 0 && r.first != nil && r.copies() || !r.copies() && r.hasPosition() {
 		r.Next, r.End = new(uint64(0)), nil
 		r.first = r.Next
 	}
@@ -107,28 +101,19 @@ func (r *streamReader) hasArgument(name string) bool {
 	return found
 }
 
-// open prepares the reader for a new connection, and fixes where it starts.
-func (r *streamReader) open(s source) error {
-	r.inFlight, r.reached, r.fresh, r.accepted = nil, false, false, false
+// open prepares the reader for a new connection, and fixes where it starts. For seemsEmpty, see chooseType.
+func (r *streamReader) open(s source, seemsEmpty bool) error {
+	r.inFlight, r.reached, r.fresh = nil, false, false
 	kind, end, number := s.inspect(r.from.Queue)
-	local := kind != maybeStream
-	declared, _ := r.from.QueueArguments.Lookup("x-queue-type")
-	switch {
-	case r.from.Queue == "" || r.from.Poll || !local && r.refused:
-		kind = notStream
-	case !local && (r.copies() || streamarg.Find(r.from.ConsumerArguments) != "" || string(declared.Raw) == "stream"):
-		kind = isStream
-	}
-	if r.kind = kind; kind == notStream && r.copies() {
-		return errNotStream
-	}
-	r.gaps.reset(local)
-	if kind == maybeStream && r.Next == nil && r.Since == 0 && !r.Plain {
-		r.Since, r.fresh = r.now().Unix(), true
-	}
-	if kind != isStream {
+	r.chooseType(kind, seemsEmpty)
+	if !r.isStream {
+		if r.copies() {
+			return errNotStream
+		}
 		return nil
 	}
+	local := kind == isStream
+	r.gaps.reset(local)
 	var relative uint64
 	if l, ok := s.(*localSource); ok {
 		relative = number - l.session.Vhost.Number
@@ -141,10 +126,11 @@ func (r *streamReader) open(s source) error {
 		}
 		r.restart()
 	}
-	if r.Next == nil && r.Since == 0 {
+	if !r.hasPosition() {
 		r.fixStart(local, end)
 		r.first = r.Next
 	}
+	r.Plain = false
 	if local && r.needsEnd() {
 		r.End = &end
 	}
@@ -173,37 +159,36 @@ func (r *streamReader) fixStart(local bool, end uint64) {
 			name = "first"
 		}
 	}
+	interval, isInterval := fsm.ParseInterval(string(text))
 	switch offset, isOffset := r.start().Int(); {
 	case isOffset && local:
 		r.Next = new(min(uint64(max(offset, 0)), end))
 	case isOffset:
 		r.Next = new(uint64(max(offset, 0)))
-	case name == "first":
+	case name == "first", r.Plain && (name == "next" || name == "last" || isInterval):
 		r.Next = new(uint64(0))
 	case name == "next" && local:
 		r.Next = &end
 	case name == "next" || name == "last":
 		r.Since, r.fresh = r.now().Unix(), true
-	default:
-		if ms, ok := fsm.ParseInterval(string(text)); ok {
-			r.Since, r.fresh = max(r.now().Unix()-ms/1000, 1), true
-		}
+	case isInterval:
+		r.Since, r.fresh = max(r.now().Unix()-interval/1000, 1), true
 	}
 }
 
 // needsEnd reports whether the shovel stops at the stream's current end, and that is not known yet.
 func (r *streamReader) needsEnd() bool {
-	return r.kind == isStream && r.from.DeleteAfter == spec.AfterQueueLength && r.End == nil
+	return r.isStream && r.from.DeleteAfter == spec.AfterQueueLength && r.End == nil
 }
 
 // bounded reports whether the shovel stops at End.
 func (r *streamReader) bounded() bool {
-	return r.kind == isStream && r.from.DeleteAfter == spec.AfterQueueLength
+	return r.isStream && r.from.DeleteAfter == spec.AfterQueueLength
 }
 
 // begin stores the position before the connection's first consumer starts.
 func (r *streamReader) begin(ctx context.Context) error {
-	if r.kind == notStream && !r.refused {
+	if !r.isStream && !r.Plain {
 		return nil
 	}
 	if !r.bounded() {
@@ -224,7 +209,7 @@ func (r *streamReader) save(ctx context.Context) error {
 	p := r.position
 	if r.copies() {
 		p.Next, p.Digest, p.Read = r.first, 0, 0
-		if r.store.stored == "" && p.Number == 0 && p.Since == 0 && (p.Next == nil || *p.Next == 0) {
+		if r.store.stored == "" && !p.Plain && p.Number == 0 && p.Since == 0 && (p.Next == nil || *p.Next == 0) {
 			return nil // the definition and the cursor say as much
 		}
 	}
@@ -239,42 +224,30 @@ func (r *streamReader) save(ctx context.Context) error {
 func (r *streamReader) consume(ctx context.Context, s source, queue string, prefetch int) error {
 	arguments := r.from.ConsumerArguments
 	switch {
-	case r.kind == notStream:
+	case !r.isStream:
+		arguments = r.asQueue()
 	case r.Next != nil:
 		arguments = withOffset(arguments, int64(*r.Next))
 	case r.Since != 0 && !r.fresh:
 		arguments = withOffset(arguments, time.Unix(r.Since, 0))
 	}
 	r.fresh = false
-	err := s.consume(ctx, queue, prefetch, arguments)
-	_, positioned := arguments.Lookup(streamarg.OffsetName)
-	r.accepted = err == nil && positioned
-	return r.checkRefusal(err)
-}
-
-// checkRefusal returns a consumer's error, or errStartOver if that shows the queue to be no stream.
-func (r *streamReader) checkRefusal(err error) error {
-	if r.kind == maybeStream && refusesOffset(err) {
-		r.refused = true
-		r.becomePlain()
-		return errStartOver
+	err := r.checkRefusal(s.consume(ctx, queue, prefetch, arguments))
+	if err != nil || r.isStream || !r.canBeStream() {
+		return err
 	}
-	return err
-}
-
-// becomePlain discards the position in a remote queue that has shown that it is no stream.
-func (r *streamReader) becomePlain() {
-	r.position = position{Source: r.Source, Plain: true}
-	r.kind, r.accepted, r.inFlight = notStream, false, nil
-}
-
-func refusesOffset(err error) bool {
-	return serverCode(err) == amqp091.PreconditionFailed && strings.Contains(err.Error(), streamarg.OffsetName)
+	r.becomePlain()
+	return r.save(ctx)
 }
 
 // withOffset returns consumer arguments with another x-stream-offset.
 func withOffset[T int64 | string | time.Time](arguments amqp091.Table, start T) amqp091.Table {
-	field, _ := amqp091.AppendField(nil, streamarg.OffsetName, start) // these types always encode
+	return withArgument(arguments, streamarg.OffsetName, start)
+}
+
+// withArgument returns consumer arguments in which one has the given value.
+func withArgument[T int64 | string | time.Time](arguments amqp091.Table, name string, value T) amqp091.Table {
+	field, _ := amqp091.AppendField(nil, name, value) // these types always encode
 	return amqp091.PropertyBytes{0, 0}.AppendWith(nil, amqp091.PropertyHeaders, arguments).
 		AppendWithField(nil, field).Headers()
 }
@@ -289,7 +262,7 @@ func offsetOf(m *message) (offset uint64, ok bool) {
 // admit records the offsets of deliveries, and returns how many of the first ones are to be
 // forwarded.
 func (r *streamReader) admit(ctx context.Context, batch []*message) (int, error) {
-	if r.kind == notStream {
+	if !r.isStream {
 		return len(batch), nil
 	}
 	for i, m := range batch {
@@ -297,7 +270,7 @@ func (r *streamReader) admit(ctx context.Context, batch []*message) (int, error)
 		switch {
 		case !ok && r.copies():
 			return 0, errNotStream
-		case !ok && r.kind == maybeStream:
+		case !ok && r.guessed:
 			r.becomePlain()
 			return len(batch), r.save(ctx)
 		case !ok:
@@ -313,7 +286,7 @@ func (r *streamReader) admit(ctx context.Context, batch []*message) (int, error)
 				return 0, err
 			}
 		}
-		if !r.selective && (r.kind == isStream || r.accepted) {
+		if !r.selective {
 			r.gaps.observe(offset)
 		}
 		m.origin = r.Number

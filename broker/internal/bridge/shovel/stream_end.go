@@ -2,6 +2,7 @@ package shovel
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"time"
 )
@@ -14,14 +15,15 @@ const (
 	streamIdleAfter = 10 * time.Second
 )
 
+var errNoOffset = errors.New("the queue is not a stream")
+
 // findEnd returns the offset after the last message of a remote stream, or 0 if it is empty. AMQP
 // has no request for that, so it reads from the last message on. RabbitMQ starts at the last chunk,
 // and delivers all of it before it confirms the consumer's end. count is the stream's message count.
 func (t *transfer) findEnd(count uint64) (end uint64, err error) {
 	if err := t.source.consume(t.running, t.queue, math.MaxUint16, withOffset(nil, "last")); err != nil {
-		return 0, err
+		return 0, t.stream.checkRefusal(err)
 	}
-	var tags []uint64
 	for cancelled := false; ; cancelled = true {
 		idle := confirmTimeout
 		if count == 0 && !cancelled {
@@ -36,10 +38,14 @@ func (t *transfer) findEnd(count uint64) (end uint64, err error) {
 		}
 		for _, m := range batch {
 			offset, ok := offsetOf(m)
-			if !ok {
-				return 0, errors.New("the queue is not a stream; remove the x-stream- keys from src-consumer-args")
+			if !ok && t.stream.guessed {
+				t.stream.becomePlain()
+				return 0, t.stream.guessAgain(errNoOffset)
 			}
-			end, tags = offset+1, append(tags, m.tag)
+			if !ok {
+				return 0, fmt.Errorf("%w; remove the x-stream- keys from src-consumer-args", errNoOffset)
+			}
+			end = offset + 1
 			t.discard(m)
 		}
 		if !cancelled {
@@ -48,8 +54,5 @@ func (t *transfer) findEnd(count uint64) (end uint64, err error) {
 			}
 		}
 	}
-	if len(tags) == 0 {
-		return 0, nil
-	}
-	return end, t.source.ack(t.running, tags)
+	return end, t.remote.reopenChannel(t.running)
 }

@@ -31,7 +31,7 @@ func TestCopyFromNextKeepsItsStartUntilItHasACursor(t *testing.T) {
 		from: &spec.Source{End: spec.End{Queue: "in"}, ConsumerArguments: withOffset(nil, "next")}}
 	for _, end := range []uint64{3, 8} {
 		r.resumeCopy(0, 0)
-		if err := r.open(streamAt{end: end}); err != nil || *r.Next != 3 {
+		if err := r.open(streamAt{end: end}, false); err != nil || *r.Next != 3 {
 			t.Fatalf("with the stream at %d, the copy starts at %d (error %v), want 3", end, *r.Next, err)
 		}
 	}

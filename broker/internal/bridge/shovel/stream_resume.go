@@ -20,7 +20,7 @@ func (t *transfer) resume() (consuming bool, err error) {
 	if r.Next != nil {
 		r.gaps.expected = *r.Next
 	}
-	if t.remote == nil || r.kind == notStream || r.Next == nil || *r.Next == 0 {
+	if t.remote == nil || !r.isStream || r.Next == nil || *r.Next == 0 {
 		return true, consume()
 	}
 	last := fingerprint{*r.Next - 1, r.Digest}

@@ -37,8 +37,7 @@ type transfer struct {
 	log      *slog.Logger
 
 	remote      *remoteSource // source, if it is a consumer of another broker
-	openSource  func(*inbox) (source, error)
-	oneConsumer *bool // see shovel.oneConsumer
+	oneConsumer *bool         // see shovel.oneConsumer
 
 	prefetch  int  // of the current consumer
 	inherited int  // unacknowledged deliveries of the consumer that it has replaced
@@ -55,13 +54,13 @@ func (t *transfer) prepare() (err error) {
 	from, ready, missing := &t.spec.Source, uint64(0), false
 	if t.queue = from.Queue; t.queue != "" {
 		if ready, missing, err = ensureQueue(t.running, t.source, &from.End); missing {
-			t.stream.restart()
+			err = cmp.Or(t.stream.recordMissing(t.running), err)
 		}
 	} else if t.queue, err = t.source.declare(t.running, "", nil); err == nil {
 		err = t.source.bind(t.running, t.queue, from.Exchange, from.Key)
 	}
 	if err == nil {
-		err = t.stream.open(t.source)
+		err = t.stream.open(t.source, ready == 0 && t.remote != nil && t.remote.conn.RabbitMQVersion() != "")
 	}
 	if err != nil {
 		return sourceError(err)
@@ -73,8 +72,10 @@ func (t *transfer) prepare() (err error) {
 		}
 		t.stream.End = &end
 	}
-	if from.DeleteAfter == spec.AfterQueueLength && !t.stream.bounded() {
-		t.progress.setLimit(ready)
+	if t.stream.bounded() {
+		t.progress.limit.Store(nil) // an earlier connection may have taken the stream for a queue
+	} else if from.DeleteAfter == spec.AfterQueueLength {
+		t.progress.setLimit(t.progress.forwarded.Load() + ready)
 	}
 	return t.stream.begin(t.running)
 }

@@ -112,41 +112,14 @@ func (t *transfer) resize() error {
 	if next < 1 || grow && next <= t.prefetch {
 		return nil
 	}
-	stream, err := t.readsStream()
-	if err != nil {
-		return err
-	}
-	if stream || *t.oneConsumer { // the next round starts the successor
+	if t.stream.isStream || *t.oneConsumer { // the next round starts the successor
 		t.resized = true
 		return t.cancel()
 	}
-	err = t.remote.replace(t.draining, t.queue, next)
+	err := t.remote.replace(t.draining, t.queue, next)
 	if code := serverCode(err); code != 0 && code != amqp091.NotFound && code != amqp091.ConnectionForced {
 		*t.oneConsumer = true
 	}
 	t.prefetch, t.inherited, t.ackable = next, held, remaining-uint64(next)
 	return err
-}
-
-// readsStream reports whether the source is a stream. Any publisher can set the header that suggests
-// one, so the broker is asked, on another connection because it answers by closing the channel.
-func (t *transfer) readsStream() (bool, error) {
-	r := t.stream
-	if r.kind != maybeStream || r.Next == nil || r.accepted {
-		return r.kind == isStream || r.accepted, nil
-	}
-	in := newInbox(t.inbox.memory, t.inbox.vhost, new(progress), 1)
-	probe, err := t.openSource(in)
-	if err != nil {
-		return false, err
-	}
-	err = probe.consume(t.running, t.queue, 1, withOffset(nil, "next"))
-	in.close()
-	_ = probe.close(t.draining)
-	if r.accepted = err == nil; refusesOffset(err) {
-		r.refused = true
-		r.becomePlain()
-		return false, r.save(t.draining)
-	}
-	return r.accepted, err
 }

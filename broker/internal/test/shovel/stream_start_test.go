@@ -2,7 +2,6 @@ package shovel_test
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -123,30 +122,6 @@ func TestStreamSourceWithoutArgumentsMissesNothingBeforeItsFirstMessage(t *testi
 		r.home.awaitStatus(status{State: "running", Forwarded: 1})
 		expectQueue(t, r.to, "out", []string{"new"})
 	})
-}
-
-// The source refuses an offset for a queue by closing the channel, so the shovel connects once more.
-func TestQueueIsAskedForAnOffsetAtMostOnce(t *testing.T) {
-	for name, c := range map[string]struct {
-		bodies      []string
-		connections int
-	}{"idle": {nil, 4}, "after a delivery": {[]string{"0"}, 3}} {
-		t.Run(name, func(t *testing.T) {
-			onRoutes(t, []string{pull}, func(t *testing.T, r *route) {
-				r.from.Fill("in", c.bodies...)
-				for delay := range 3 { // each definition starts a new job
-					r.start(`"reconnect-delay":` + strconv.Itoa(1+delay))
-					advance(5 * time.Second)
-					r.home.awaitStatus(status{State: "running"})
-				}
-				r.home.mu.Lock()
-				defer r.home.mu.Unlock()
-				if got := len(r.home.conns); got != c.connections {
-					t.Errorf("the shovel has connected %d times, want %d", got, c.connections)
-				}
-			})
-		})
-	}
 }
 
 func TestShovelWarnsOfMessagesThatRetentionRemovedFirst(t *testing.T) {

@@ -37,10 +37,7 @@ func onStreamRoutes(t *testing.T, routes []string, test func(*testing.T, *route)
 	})
 }
 
-func (r *route) recreateSource() {
-	r.from.Call(&amqp091.QueueDelete{Queue: "in"})
-	declare(r.t, r.from, "in", streamType)
-}
+func (r *route) recreateSource() { r.replaceSource(streamType) }
 
 // failOver crashes the leader at home, and reconnects the clients.
 func (r *route) failOver() {

@@ -132,10 +132,11 @@ func testStreamShovels(t *testing.T, rabbit *broker) {
 	_, err := ch.QueueDeclare("feed", true, false, false, false, amqp.Table{"x-queue-type": "stream"})
 	must(t, err)
 	appendNumbered(t, ch, "", "feed", 0, 500)
-	define := func(name, members string) {
-		w.put(t, fmt.Sprintf(`{"value": {"src-uri": "amqp://%s/feed", "src-queue": "feed", "dest-uri": "amqp://",
-			"dest-queue": %q, %s}}`, rabbit.amqp, name, members), "parameters", "shovel", "/", name)
+	defineFrom := func(source, name, members string) {
+		w.put(t, fmt.Sprintf(`{"value": {"src-uri": "amqp://%s/feed", "src-queue": %q, "dest-uri": "amqp://",
+			"dest-queue": %q, %s}}`, rabbit.amqp, source, name, members), "parameters", "shovel", "/", name)
 	}
+	define := func(name, members string) { defineFrom("feed", name, members) }
 	awaitState := func(name, state string, forwarded int) {
 		await(t, "shovel "+name, func() bool {
 			var status struct {
@@ -149,10 +150,12 @@ func testStreamShovels(t *testing.T, rabbit *broker) {
 	const first = `"src-consumer-args": {"x-stream-offset": "first"}`
 	define("length", first+`, "src-prefetch-count": 7, "src-delete-after": "queue-length"`)
 	define("count", first+`, "src-prefetch-count": 7, "src-delete-after": 30`)
+	define("whole", `"src-delete-after": "queue-length"`)
 	define("all", first)
 	define("plain", `"ack-mode": "no-ack"`)
 	awaitState("length", "finished", 500)
 	awaitState("count", "finished", 30)
+	awaitState("whole", "finished", 500)
 	awaitState("all", "running", 500)
 	awaitState("plain", "running", 0)
 	appendNumbered(t, ch, "", "feed", 500, 510)
@@ -161,11 +164,23 @@ func testStreamShovels(t *testing.T, rabbit *broker) {
 
 	// These shovels have had no delivery that would show the type of their source.
 	types := []string{"stream", "classic", "quorum"}
-	for _, name := range types {
-		_, err := ch.QueueDeclare(name, true, false, false, false, amqp.Table{"x-queue-type": name})
+	replace := func(name, queueType string) {
+		_, err := ch.QueueDelete(name, false, false, false)
 		must(t, err)
-		w.put(t, fmt.Sprintf(`{"value": {"src-uri": "amqp://%s/feed", "src-queue": %q, "dest-uri": "amqp://",
-			"dest-queue": %[2]q}}`, rabbit.amqp, name), "parameters", "shovel", "/", name)
+		_, err = ch.QueueDeclare(name, true, false, false, false, amqp.Table{"x-queue-type": queueType})
+		must(t, err)
+	}
+	for _, name := range types {
+		// RabbitMQ does not count the first messages of a stream for some seconds.
+		for _, length := range []int{0, 10} {
+			shovel := fmt.Sprintf("%s-%d", name, length)
+			replace(shovel, name)
+			appendNumbered(t, ch, "", shovel, 0, length)
+			defineFrom(shovel, shovel, `"src-delete-after": "queue-length"`)
+			awaitState(shovel, "finished", length)
+		}
+		replace(name, name)
+		defineFrom(name, name, `"ack-mode": "on-confirm"`)
 		awaitState(name, "running", 0)
 	}
 
@@ -193,18 +208,22 @@ func testStreamShovels(t *testing.T, rabbit *broker) {
 	define("copy", `"dest-keep-route": true, "dest-stream-cursor": "c"`)
 	awaitState("copy", "running", 520)
 	total := 520
-	for _, length := range []int{30, 600} {
+	for round, length := range []int{30, 600} {
 		must(t, w.nodes.Kill(node))
-		_, err = ch.QueueDelete("feed", false, false, false)
-		must(t, err)
-		_, err = ch.QueueDeclare("feed", true, false, false, false, amqp.Table{"x-queue-type": "stream"})
-		must(t, err)
+		for i, name := range types { // each gets the two other types in turn
+			replace(name, types[(i+round+1)%len(types)])
+			appendNumbered(t, ch, "", name, 0, 10)
+		}
+		replace("feed", "stream")
 		appendNumbered(t, ch, "", "feed", total, total+length)
 		total += length
 		must(t, w.nodes.Start(node))
 		awaitState("all", "running", length)
 		awaitState("plain", "running", length)
 		awaitState("copy", "terminated", 0)
+		for _, name := range types {
+			awaitState(name, "running", 10)
+		}
 		for queue, want := range map[string]int{"all": total, "plain": total - 500, "copy": 520} {
 			if got := w.length(t, "/", queue); got != want {
 				t.Errorf("after a new stream of %d messages, %s has %d, want %d", length, queue, got, want)

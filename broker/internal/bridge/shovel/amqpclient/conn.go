@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -56,7 +57,7 @@ type Conn struct {
 	timeout  time.Duration
 	frameMax uint32
 	cluster  string
-	rabbit3  bool
+	rabbit   string // see RabbitMQVersion
 
 	life    context.Context // ends with the cause of the connection's failure
 	end     context.CancelCauseFunc
@@ -71,8 +72,11 @@ type Conn struct {
 // Context returns a context that ends when the connection fails, with that failure as its cause.
 func (c *Conn) Context() context.Context { return c.life }
 
-// IsRabbitMQ3 reports whether the server is RabbitMQ 3, and not Warren, which announces that too.
-func (c *Conn) IsRabbitMQ3() bool { return c.rabbit3 }
+// RabbitMQVersion returns "" unless the server is RabbitMQ, and not Warren, which announces that too.
+func (c *Conn) RabbitMQVersion() string { return c.rabbit }
+
+// IsRabbitMQ3 reports whether RabbitMQVersion is of the series 3.
+func (c *Conn) IsRabbitMQ3() bool { return strings.HasPrefix(c.rabbit, "3.") }
 
 // Cluster returns the cluster name that the server has announced, or "".
 func (c *Conn) Cluster() string { return c.cluster }

@@ -86,7 +86,9 @@ func (d Dialer) handshake(c *Conn, r *reader, u spec.URI) (heartbeat time.Durati
 		c.cluster = name
 	}
 	// Distributions of RabbitMQ change the product's name.
-	c.rabbit3 = strings.HasPrefix(property("version"), "3.") && strings.HasPrefix(property("platform"), "Erlang")
+	if strings.HasPrefix(property("platform"), "Erlang") {
+		c.rabbit = property("version")
+	}
 	login, err := d.login(start, u)
 	if err != nil {
 		return 0, err
