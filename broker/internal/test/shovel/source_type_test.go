@@ -11,6 +11,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
+const declared = `,"src-queue-args":{"x-queue-type":"stream"}`
+
 // replaceSource deletes the source, and declares it again with the given arguments.
 func (r *route) replaceSource(arguments amqp091.Map) {
 	r.from.Call(&amqp091.QueueDelete{Queue: "in"})
@@ -19,16 +21,16 @@ func (r *route) replaceSource(arguments amqp091.Map) {
 
 func TestStreamThatReplacesAQueueIsReadFromItsStart(t *testing.T) {
 	for name, c := range map[string]struct {
-		queued         []string
-		before, behind func(*route) // run before and after the replacement; may be nil
+		queued        []string
+		before, after func(*route) // run before and after the replacement; may be nil
 	}{
 		"idle":               {},
 		"after a delivery":   {queued: []string{"q"}},
 		"after a reconnect":  {before: func(r *route) { r.home.cutLinks() }},
-		"before a failover":  {behind: (*route).failOver},
-		"before a new value": {behind: func(r *route) { r.start(unnoticed, `"src-prefetch-count":3`) }},
+		"before a failover":  {after: (*route).failOver},
+		"before a new value": {after: func(r *route) { r.start(unnoticed, `"src-prefetch-count":3`) }},
 		"with a priority": {before: func(r *route) { r.start(unnoticed, `"src-consumer-args":{"x-priority":1}`) },
-			behind: func(r *route) {
+			after: func(r *route) {
 				r.home.awaitStatus(status{State: "terminated", Reason: "x-priority"})
 				r.start(unnoticed)
 			}},
@@ -47,10 +49,12 @@ func TestStreamThatReplacesAQueueIsReadFromItsStart(t *testing.T) {
 				r.recreateSource()
 				r.from.Fill("in", "a")
 				advance(2 * time.Second)
-				if c.behind != nil {
-					c.behind(r)
+				if c.after != nil {
+					c.after(r)
 				}
-				r.awaitLength(uint32(len(c.queued) + 1))
+				r.home.Await("the stream's first message", func() bool {
+					return int(r.to.Look("out").MessageCount) > len(c.queued)
+				})
 				r.from.Fill("in", "b")
 				advance(2 * time.Second)
 				r.home.cutLinks()
@@ -63,8 +67,8 @@ func TestStreamThatReplacesAQueueIsReadFromItsStart(t *testing.T) {
 }
 
 func TestSourceThatKeepsChangingItsTypeLosesNothing(t *testing.T) {
-	for name, members := range map[string]string{"no type": unnoticed,
-		"declared as a stream": unnoticed + `,"src-queue-args":{"x-queue-type":"stream"}`} {
+	const waiting = `"src-predeclared":true,"reconnect-delay":1`
+	for name, members := range map[string]string{"no type": waiting, "declared as a stream": waiting + declared} {
 		t.Run(name, func(t *testing.T) {
 			onStreams(t, func(t *testing.T, r *route) {
 				r.start(members)
@@ -102,6 +106,7 @@ func TestStreamThatTheShovelWaitedForIsReadFromItsStart(t *testing.T) {
 				r.from.Fill("in", numbers(0, 4)...)
 				advance(2 * time.Second)
 				r.failOver()
+				r.home.awaitStatus(status{State: "running", Forwarded: 4 - c.first})
 				r.expectStream(0, numbers(c.first, 4))
 			})
 		})
@@ -132,7 +137,6 @@ func TestQueueLengthOfAStreamNeedsNoArguments(t *testing.T) {
 
 // A broker refuses a consumer by closing the channel, and logs that. The shovel then connects once more.
 func TestOnlyAWrongGuessOfTheTypeCostsAConnection(t *testing.T) {
-	const declared = `,"src-queue-args":{"x-queue-type":"stream"}`
 	for name, c := range map[string]struct {
 		queueType, members string // no type for a missing queue
 		refusals           int
