@@ -19,6 +19,7 @@
 // It replicates its position before each acknowledgement. With dest-stream-cursor, the position is a
 // cursor of the destination instead, which moves in the same command as the messages. A position also
 // identifies its stream, because one that is declared again counts from 0: see stream_resume.go.
+// source_type.go finds out whether a remote queue is a stream.
 //
 // A federation link is a Managed shovel: its Driver names the source queue and rewrites the messages.
 //

@@ -27,22 +27,27 @@ func serverCode(err error) amqp091.Code {
 	return 0
 }
 
-// count reopens the channel if the queue does not exist, which resets the channel's delivery tags
-// and confirm mode.
 func (l *remoteLink) count(ctx context.Context, queue string) (uint64, error) {
-	ok, err := amqpclient.Call[*amqp091.QueueDeclareOk](ctx, l.conn, &amqp091.QueueDeclare{Queue: queue, Passive: true})
-	if err == nil {
-		return uint64(ok.MessageCount), nil
-	}
-	if serverCode(err) != amqp091.NotFound {
+	q, err := l.declarePassively(ctx, queue)
+	if err != nil {
 		return 0, err
+	}
+	return uint64(q.MessageCount), nil
+}
+
+// declarePassively reopens the channel if the queue does not exist, which resets the channel's delivery
+// tags and confirm mode.
+func (l *remoteLink) declarePassively(ctx context.Context, queue string) (*amqp091.QueueDeclareOk, error) {
+	q, err := amqpclient.Call[*amqp091.QueueDeclareOk](ctx, l.conn, &amqp091.QueueDeclare{Queue: queue, Passive: true})
+	if serverCode(err) != amqp091.NotFound {
+		return q, err
 	}
 	missing := errNoQueue
 	if !saysNoQueue(err.Error()) {
 		missing = errUnavailable
 	}
 	_, err = amqpclient.Call[*amqp091.ChannelOpenOk](ctx, l.conn, &amqp091.ChannelOpen{})
-	return 0, cmp.Or(err, missing)
+	return nil, cmp.Or(err, missing)
 }
 
 // saysNoQueue reports whether the text of a 404 means that the queue does not exist. RabbitMQ also

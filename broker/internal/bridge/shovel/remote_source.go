@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -163,9 +162,6 @@ func (s *remoteSource) bind(ctx context.Context, queue, exchange, key string) er
 }
 
 func (s *remoteSource) inspect(string) (kind sourceKind, end, number uint64) {
-	if strings.HasPrefix(s.conn.RabbitMQVersion(), "3.9.") {
-		return uncheckedKind, 0, 0
-	}
 	return unknownKind, 0, 0
 }
 
@@ -193,30 +189,26 @@ func (s *remoteSource) subscribe(ctx context.Context, queue, tag string, prefetc
 
 // replace starts a consumer with another prefetch count, and only then cancels the current one, so
 // that an auto-delete queue survives. It does not pause the inbox.
-func (s *remoteSource) replace(ctx context.Context, queue string, prefetch int) error {
+func (s *remoteSource) replace(ctx context.Context, queue string, prefetch int, arguments amqp091.Table) error {
 	previous, tag, delivered := s.tag, s.from.ConsumerTag, s.inbox.delivered()
 	if tag == previous {
 		const maxTag = 255 - len(".2")
 		tag = tag[:min(len(tag), maxTag)] + ".2"
 	}
-	if err := s.subscribe(ctx, queue, tag, prefetch, s.from.ConsumerArguments); err != nil {
+	if err := s.subscribe(ctx, queue, tag, prefetch, arguments); err != nil {
 		return err
 	}
-	if err := s.drop(ctx, previous, prefetch); err != nil || !s.conn.IsRabbitMQ3() {
+	cancel := func() error { return s.drop(ctx, previous, prefetch) }
+	if !s.conn.IsRabbitMQ3() {
+		return cancel()
+	}
+	if _, err := s.count(ctx, queue); err != nil { // its reply follows the first deliveries
 		return err
 	}
-	// A classic queue of RabbitMQ 3 does not deliver to its next single active consumer until a message
-	// or another consumer arrives. The second request lets deliveries in flight arrive.
-	for range 2 {
-		if ready, err := s.count(ctx, queue); err != nil || ready == 0 || s.inbox.delivered() > delivered {
-			return err
-		}
+	if s.inbox.delivered() > delivered { // both consumers are active
+		return cancel()
 	}
-	defer func(current string) { s.tag = current }(s.tag)
-	if err := s.subscribe(ctx, queue, "", 1, s.from.ConsumerArguments); err != nil {
-		return err
-	}
-	return s.drop(ctx, s.tag, prefetch)
+	return s.withPlaceholder(ctx, queue, cancel)
 }
 
 // drop cancels a consumer without pausing the inbox.

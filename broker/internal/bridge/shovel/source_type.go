@@ -16,14 +16,13 @@ import (
 // type refuses: x-stream-offset for a stream, and the default priority for any other queue.
 const priorityName = "x-priority"
 
+var errIsStream = errors.New("the queue is a stream")
+
 // sourceKind is what a source knows about the type of its queue.
 type sourceKind uint8
 
 const (
 	unknownKind sourceKind = iota // a remote queue
-	// uncheckedKind is a remote queue whose broker accepts both arguments for every type, as RabbitMQ 3.9
-	// does. It is read as a stream until a delivery has no offset.
-	uncheckedKind
 	isStream
 	notStream
 )
@@ -40,7 +39,6 @@ func (r *streamReader) canBeStream() bool { return r.from.Queue != "" && !r.from
 // chooseType decides whether a connection reads its source as a stream. seemsEmpty is true if
 // RabbitMQ counts no message, which for a stream it does seconds late.
 func (r *streamReader) chooseType(kind sourceKind, seemsEmpty bool) {
-	toEnd := r.from.DeleteAfter == spec.AfterQueueLength
 	r.guessed = false
 	switch {
 	case !r.canBeStream() || kind == notStream && r.copies():
@@ -50,17 +48,14 @@ func (r *streamReader) chooseType(kind sourceKind, seemsEmpty bool) {
 	case kind == isStream || r.copies() || streamarg.Find(r.from.ConsumerArguments) != "":
 		r.isStream = true
 	default:
-		r.guessed, r.isStream = true, r.expectsStream || r.hasPosition()
-		if kind == uncheckedKind && !toEnd { // findEnd would take many messages from a queue
-			r.isStream = true
-		}
-		if kind == unknownKind && toEnd && seemsEmpty && !r.misjudged { // it would end without a consumer
-			r.isStream = true
-		}
+		// A shovel that stops at the length of an empty queue would start no consumer to test its guess.
+		untested := r.from.DeleteAfter == spec.AfterQueueLength && seemsEmpty && !r.misjudged
+		r.guessed, r.isStream = true, r.expectsStream || r.hasPosition() || untested
 	}
 }
 
-// asQueue returns consumer arguments that a stream refuses.
+// asQueue returns consumer arguments that a stream refuses. Every consumer needs them, since RabbitMQ may
+// move it to a new queue of the same name.
 func (r *streamReader) asQueue() amqp091.Table {
 	if !r.canBeStream() || r.hasArgument(priorityName) {
 		return r.from.ConsumerArguments
@@ -73,7 +68,7 @@ func (r *streamReader) checkRefusal(err error) error {
 	switch {
 	case r.guessed && r.isStream && refuses(err, streamarg.OffsetName):
 		r.becomePlain()
-	case r.guessed && !r.isStream && refuses(err, priorityName):
+	case r.guessed && !r.isStream && (refuses(err, priorityName) || errors.Is(err, errIsStream)):
 		r.expectsStream = true
 	default:
 		r.misjudged = false

@@ -28,23 +28,10 @@ func TestRefusalOfAnArgumentIsRecognizedWhateverTheQueueIsNamed(t *testing.T) {
 	}
 }
 
-// remoteOf is a remote source of a given kind.
-type remoteOf struct {
-	source
-	kind sourceKind
-}
-
-func (s remoteOf) inspect(string) (kind sourceKind, end, number uint64) { return s.kind, 0, 0 }
-
-func newReaderOf(from spec.Source) *streamReader {
-	from.Queue = "in"
-	return &streamReader{store: new(positionStore), from: &from, now: time.Now}
-}
-
 func TestSourceThatRefusesBothTypesIsRetriedAtOnceOnlyOnce(t *testing.T) {
-	r := newReaderOf(spec.Source{})
+	r := &streamReader{store: new(positionStore), from: &spec.Source{End: spec.End{Queue: "in"}}, now: time.Now}
 	for attempt := range 4 {
-		if err := r.open(remoteOf{kind: unknownKind}, false); err != nil {
+		if err := r.open(new(remoteSource), false); err != nil {
 			t.Fatal(err)
 		}
 		argument := priorityName
@@ -55,16 +42,5 @@ func TestSourceThatRefusesBothTypesIsRetriedAtOnceOnlyOnce(t *testing.T) {
 		if got, want := errors.Is(err, errStartOver), attempt == 0; got != want {
 			t.Errorf("attempt %d ends with %q", attempt, err)
 		}
-	}
-}
-
-func TestUncheckedSourceIsReadFromItsStartOnceItWasAQueue(t *testing.T) {
-	r := newReaderOf(spec.Source{})
-	r.becomePlain()
-	if err := r.open(remoteOf{kind: uncheckedKind}, false); err != nil {
-		t.Fatal(err)
-	}
-	if !r.isStream || r.Next == nil || *r.Next != 0 {
-		t.Errorf("got stream %t at %+v, want a stream at offset 0", r.isStream, r.position)
 	}
 }

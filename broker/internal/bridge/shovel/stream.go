@@ -17,7 +17,7 @@ import (
 )
 
 // errStartOver ends an attempt that has not failed, but must be repeated from its beginning.
-var errStartOver = errors.New("the shovel's position in the stream has changed")
+var errStartOver = errors.New("the shovel must connect again")
 
 // streamReader follows a shovel's position in its source, and has no effect unless that is a stream.
 // A stream does not remember acknowledgements, so each consumer must say where to continue. The
@@ -232,7 +232,11 @@ func (r *streamReader) consume(ctx context.Context, s source, queue string, pref
 		arguments = withOffset(arguments, time.Unix(r.Since, 0))
 	}
 	r.fresh = false
-	err := r.checkRefusal(s.consume(ctx, queue, prefetch, arguments))
+	err := s.consume(ctx, queue, prefetch, arguments)
+	if remote, ok := s.(*remoteSource); ok && err == nil && r.guessed && !r.isStream {
+		err = remote.checkNoStream(ctx, queue)
+	}
+	err = r.checkRefusal(err)
 	if err != nil || r.isStream || !r.canBeStream() {
 		return err
 	}

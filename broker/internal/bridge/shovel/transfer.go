@@ -132,10 +132,20 @@ func (t *transfer) round(started func()) error {
 		if err := t.outlet.connect(t.lifetime); err != nil {
 			return err
 		}
+		idle := t.idleTimeout()
+		checking := idle == 0 && t.missesDeletion()
+		if checking {
+			idle = maxStreamSilence
+		}
 		// With half of the window in a batch, the source refills while the destination works.
-		batch, err := t.inbox.take(t.running, min((max(t.prefetch, t.inherited)+1)/2, maxBatch), t.idleTimeout(),
+		batch, err := t.inbox.take(t.running, min((max(t.prefetch, t.inherited)+1)/2, maxBatch), idle,
 			t.outlet.current.life().Done())
 		switch {
+		case errors.Is(err, errIdle) && checking:
+			if err := t.checkSilentStream(); err != nil {
+				return err
+			}
+			continue
 		case errors.Is(err, errPaused) && t.cancelled:
 			return nil
 		case errors.Is(err, errIdle) && t.cancelled:

@@ -116,7 +116,7 @@ func (t *transfer) resize() error {
 		t.resized = true
 		return t.cancel()
 	}
-	err := t.remote.replace(t.draining, t.queue, next)
+	err := t.remote.replace(t.draining, t.queue, next, t.stream.asQueue())
 	if code := serverCode(err); code != 0 && code != amqp091.NotFound && code != amqp091.ConnectionForced {
 		*t.oneConsumer = true
 	}

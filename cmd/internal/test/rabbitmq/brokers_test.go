@@ -50,6 +50,7 @@ func TestWithRabbitMQ(t *testing.T) {
 		{"copy of streams", testStreamCopy},
 		{"gaps between segments", testStreamSegments},
 		{"shovels from a stream", testStreamShovels},
+		{"shovel as the single active consumer", testShovelAsSingleActiveConsumer},
 		{"slow shovel", testSlowShovel},
 		{"slow migration", testSlowMigration},
 		{"cut shovels", testCutShovels},

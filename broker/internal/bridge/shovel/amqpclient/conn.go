@@ -16,11 +16,16 @@ import (
 
 const (
 	channel      = 1
+	idleChannel  = 2         // see WithIdleConsumer
 	writeChunk   = 256 << 10 // bytes that are encoded before they are written
 	closeTimeout = time.Second
+	success      = uint16(amqp091.ReplySuccess)
 )
 
-var errClosed = errors.New("the connection is closed")
+var (
+	errClosed        = errors.New("the connection is closed")
+	errChannelClosed = errors.New("the server has closed the channel")
+)
 
 // Handler receives what the server sends, other than the replies to Call. Its methods run on the
 // connection's reading goroutine.
@@ -64,6 +69,8 @@ type Conn struct {
 	work    sync.WaitGroup
 	calling atomic.Bool               // a Call is waiting for its reply
 	replies chan amqp091.Method       // capacity 1
+	refused atomic.Bool               // the server has closed the channel in reply to a Call
+	idling  atomic.Bool               // idleChannel is open
 	blocked atomic.Bool               // by connection.blocked
 	writing chan struct{}             // capacity 1; full while a goroutine writes
 	began   atomic.Pointer[time.Time] // of that write; nil if there is none
@@ -144,10 +151,14 @@ func (c *Conn) Send(ctx context.Context, methods ...amqp091.Method) error {
 // Call sends methods, of which only the last has a reply, and returns that. It must be an R. If the
 // server closes the channel instead, Call returns a *ServerError, and a call with channel.open may follow.
 func Call[R amqp091.Method](ctx context.Context, c *Conn, methods ...amqp091.Method) (reply R, err error) {
+	return call[R](ctx, c, channel, methods...)
+}
+
+func call[R amqp091.Method](ctx context.Context, c *Conn, number uint16, methods ...amqp091.Method) (reply R, err error) {
 	defer c.bound(ctx, c.timeout)()
-	number, m := uint16(channel), methods[len(methods)-1]
-	if m.ID() == amqp091.ConnectionCloseID {
-		number = 0
+	m := methods[len(methods)-1]
+	if m.ID() == amqp091.ChannelOpenID && number == channel {
+		c.refused.Store(false)
 	}
 	var frames []byte
 	for _, m := range methods {
@@ -163,13 +174,39 @@ func Call[R amqp091.Method](ctx context.Context, c *Conn, methods ...amqp091.Met
 	case got := <-c.replies:
 		switch got := got.(type) {
 		case *amqp091.ChannelClose:
+			refusal := &ServerError{amqp091.Code(got.ReplyCode), got.ReplyText}
+			if c.idling.Load() { // either channel may be the closed one
+				return reply, c.Abort(refusal)
+			}
+			c.refused.Store(true)
 			_ = c.Send(ctx, &amqp091.ChannelCloseOk{}) // a failure affects the next call
-			return reply, &ServerError{amqp091.Code(got.ReplyCode), got.ReplyText}
+			return reply, refusal
 		case R:
 			return got, nil
 		}
 		return reply, c.Abort(fmt.Errorf("the server answered %v with %v", m.ID(), got.ID()))
 	}
+}
+
+// WithIdleConsumer calls do while a second channel has a consumer, which it ends by closing that channel.
+// A delivery to the consumer, or any refusal, ends the connection.
+func WithIdleConsumer(ctx context.Context, c *Conn, consume *amqp091.BasicConsume, do func() error) error {
+	c.idling.Store(true)
+	if _, err := call[*amqp091.ChannelOpenOk](ctx, c, idleChannel, &amqp091.ChannelOpen{}); err != nil {
+		return err
+	}
+	if _, err := call[*amqp091.BasicQosOk](ctx, c, idleChannel, &amqp091.BasicQos{PrefetchCount: 1}); err != nil {
+		return err
+	}
+	if _, err := call[*amqp091.BasicConsumeOk](ctx, c, idleChannel, consume); err != nil {
+		return err
+	}
+	if err := do(); err != nil {
+		return err
+	}
+	defer c.idling.Store(false)
+	_, err := call[*amqp091.ChannelCloseOk](ctx, c, idleChannel, &amqp091.ChannelClose{ReplyCode: success})
+	return err
 }
 
 // Publication is a message to publish.
@@ -220,12 +257,14 @@ func (c *Conn) sendHeartbeats(every time.Duration) {
 // Close closes the channel and the connection. If it returns nil, the server has processed
 // everything that was sent. Handler.Admit must not block any more.
 func (c *Conn) Close(ctx context.Context) error {
-	const success = uint16(amqp091.ReplySuccess)
 	if c.Blocked() { // the server is not reading
 		_ = c.Abort(errClosed)
 	}
-	_, err := Call[*amqp091.ChannelCloseOk](ctx, c, &amqp091.ChannelClose{ReplyCode: success})
-	_, _ = Call[*amqp091.ConnectionCloseOk](ctx, c, &amqp091.ConnectionClose{ReplyCode: success})
+	err := errChannelClosed
+	if !c.refused.Load() { // closing a channel twice is a connection error
+		_, err = Call[*amqp091.ChannelCloseOk](ctx, c, &amqp091.ChannelClose{ReplyCode: success})
+	}
+	_, _ = call[*amqp091.ConnectionCloseOk](ctx, c, 0, &amqp091.ConnectionClose{ReplyCode: success})
 	_ = c.Abort(errClosed)
 	c.work.Wait()
 	return err

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,6 +50,14 @@ var (
 // open connects to a server that sends first at once and, if the client opens its channel, the reply
 // and then rest. It returns the connection, or the error of Open.
 func open(t *testing.T, uri string, secure *tls.Config, h Handler, first, rest []byte) (*Conn, error) {
+	return openTo(t, uri, secure, h, func(conn net.Conn) {
+		greet(conn, first, rest)
+		_, _ = io.Copy(io.Discard, conn)
+	})
+}
+
+// openTo connects to a server that serve implements.
+func openTo(t *testing.T, uri string, secure *tls.Config, h Handler, serve func(net.Conn)) (*Conn, error) {
 	s, err := spec.Parse(`{"src-queue":"q","dest-uri":"amqp://","src-uri":` + strconv.Quote(uri) + `}`)
 	if err != nil {
 		t.Fatal(err)
@@ -69,21 +78,26 @@ func open(t *testing.T, uri string, secure *tls.Config, h Handler, first, rest [
 		if secure != nil {
 			conn = tls.Server(conn, secure)
 		}
-		serve(conn, first, rest)
+		serve(conn)
 	})
 	return Dialer{Dial: machine.Dial}.Open(t.Context(), u, h)
 }
 
-func serve(conn net.Conn, first, rest []byte) {
+func greet(conn net.Conn, first, rest []byte) {
 	_, _ = conn.Write(first)
+	answer(conn, frames(channel, &amqp091.ChannelOpen{}), append(frames(channel, &amqp091.ChannelOpenOk{}), rest...))
+}
+
+// answer reads up to the end of a request, and then sends the reply. It returns what it has read.
+func answer(conn net.Conn, request, reply []byte) []byte {
 	var received bytes.Buffer
-	for !bytes.Contains(received.Bytes(), frames(channel, &amqp091.ChannelOpen{})) {
+	for !bytes.HasSuffix(received.Bytes(), request) {
 		if _, err := io.CopyN(&received, conn, 1); err != nil {
-			return
+			return received.Bytes()
 		}
 	}
-	_, _ = conn.Write(append(frames(channel, &amqp091.ChannelOpenOk{}), rest...))
-	_, _ = io.Copy(io.Discard, conn)
+	_, _ = conn.Write(reply)
+	return received.Bytes()
 }
 
 const plain = "amqp://u:secret@127.0.0.1:42600?heartbeat=2&connection_timeout=3000"
@@ -130,6 +144,50 @@ func TestSkippedBodiesAndBlocking(t *testing.T) {
 		_ = c.Close(context.Background())
 		if !blocked || !slices.Equal(h.bodies, []string{"a", ""}) || time.Since(began) > time.Second {
 			t.Errorf("blocked: %v, bodies %q, closed after %v", blocked, h.bodies, time.Since(began))
+		}
+	})
+}
+
+func TestChannelThatTheServerHasClosedIsNotClosedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		closing, afterRefusal := frames(0, &amqp091.ConnectionClose{ReplyCode: success}), make(chan []byte, 1)
+		c, err := openTo(t, plain, nil, new(recorder), func(conn net.Conn) {
+			greet(conn, greeting, nil)
+			answer(conn, frames(channel, &amqp091.BasicConsume{}), frames(channel, &amqp091.ChannelClose{ReplyCode: 406}))
+			afterRefusal <- answer(conn, closing, frames(0, &amqp091.ConnectionCloseOk{}))
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Call[*amqp091.BasicConsumeOk](t.Context(), c, &amqp091.BasicConsume{}); err == nil {
+			t.Error("the refusal is no error")
+		}
+		if c.Close(t.Context()) == nil {
+			t.Error("Close reports that the server has processed everything")
+		}
+		if got, want := <-afterRefusal, append(frames(channel, &amqp091.ChannelCloseOk{}), closing...); !bytes.Equal(got, want) {
+			t.Errorf("after the refusal, the client sends %x, want %x", got, want)
+		}
+	})
+}
+
+func TestDeliveryToAnIdleConsumerEndsTheConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, err := openTo(t, plain, nil, new(recorder), func(conn net.Conn) {
+			greet(conn, greeting, nil)
+			answer(conn, frames(idleChannel, &amqp091.ChannelOpen{}), frames(idleChannel, &amqp091.ChannelOpenOk{}))
+			answer(conn, frames(idleChannel, &amqp091.BasicQos{PrefetchCount: 1}), frames(idleChannel, &amqp091.BasicQosOk{}))
+			answer(conn, frames(idleChannel, &amqp091.BasicConsume{}),
+				frames(idleChannel, &amqp091.BasicConsumeOk{}, &amqp091.BasicDeliver{}))
+			_, _ = io.Copy(io.Discard, conn)
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close(t.Context())
+		err = WithIdleConsumer(t.Context(), c, &amqp091.BasicConsume{}, func() error { return nil })
+		if err == nil || !strings.Contains(err.Error(), "unexpected basic.deliver") {
+			t.Errorf("got %v, want the delivery as the cause", err)
 		}
 	})
 }
@@ -196,7 +254,7 @@ func FuzzReader(f *testing.F) {
 	f.Add(slices.Concat(greeting, delivery("a"), delivery("a skipped body"), amqp091.AppendHeartbeat(nil)))
 	f.Fuzz(func(t *testing.T, input []byte) {
 		h := new(recorder)
-		r := &reader{frames: amqp091.NewReader(bytes.NewReader(input), maxFrame), handler: h}
+		r := &reader{frames: amqp091.NewReader(bytes.NewReader(input), maxFrame), handler: h, idling: new(atomic.Bool)}
 		for err := error(nil); err == nil; {
 			_, err = r.next()
 		}

@@ -53,7 +53,7 @@ func (d Dialer) Open(ctx context.Context, u spec.URI, h Handler) (*Conn, error) 
 	}
 	defer c.bound(ctx, u.Timeout)()
 	input := netio.NewDeadlineReader(c.stream, func() {})
-	r := &reader{frames: amqp091.NewReader(input, maxFrame)}
+	r := &reader{frames: amqp091.NewReader(input, maxFrame), idling: &c.idling}
 	heartbeat, err := d.handshake(c, r, u)
 	if err != nil {
 		return nil, explainName(c.Abort(err))
@@ -106,7 +106,8 @@ func (d Dialer) handshake(c *Conn, r *reader, u spec.URI) (heartbeat time.Durati
 	}
 	seconds := uint16(u.Heartbeat / time.Second)
 	seconds = min(seconds, cmp.Or(tune.Heartbeat, seconds))
-	b := (&amqp091.ConnectionTuneOk{ChannelMax: channel, FrameMax: c.frameMax, Heartbeat: seconds}).AppendFrame(nil, 0)
+	channelMax := min(cmp.Or(tune.ChannelMax, idleChannel), idleChannel)
+	b := (&amqp091.ConnectionTuneOk{ChannelMax: channelMax, FrameMax: c.frameMax, Heartbeat: seconds}).AppendFrame(nil, 0)
 	b = (&amqp091.ConnectionOpen{VirtualHost: u.Vhost}).AppendFrame(b, 0)
 	_, err = exchange[*amqp091.ConnectionOpenOk](c, r, b)
 	return time.Duration(seconds) * time.Second, err

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -15,6 +16,7 @@ import (
 type reader struct {
 	frames   *amqp091.Reader
 	handler  Handler
+	idling   *atomic.Bool // see Conn
 	content  amqp091.Content
 	method   amqp091.Method // whose content is being read
 	skipping bool           // the remaining frames of that content are discarded
@@ -43,7 +45,7 @@ func (r *reader) frame() (amqp091.Method, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case f.Channel > channel:
+	case f.Channel > channel && !(f.Channel == idleChannel && f.Type == amqp091.FrameMethod && r.idling.Load()):
 		return nil, fmt.Errorf("the server used channel %d, which is not open", f.Channel)
 	case f.Type == amqp091.FrameHeartbeat, f.Type == amqp091.FrameBody && r.skipping:
 		return nil, r.frames.Skip()
