@@ -1,6 +1,7 @@
 package shovel
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"strings"
@@ -30,6 +31,21 @@ func (s *remoteSource) withPlaceholder(ctx context.Context, queue string, cancel
 		"x-credit":   amqp091.Map{"credit": int64(0), "drain": false},
 	})
 	return amqpclient.WithIdleConsumer(ctx, s.conn, &amqp091.BasicConsume{Queue: queue, Arguments: arguments}, cancel)
+}
+
+// cancelBeforeOthers is cancel for a queue in which another client's consumer may be waiting. A quorum
+// queue of RabbitMQ 3.8 would ignore the placeholder's credit, so that version gets none.
+func (s *remoteSource) cancelBeforeOthers(ctx context.Context, queue string, prefetch int) error {
+	q, err := s.declarePassively(ctx, queue)
+	if err != nil {
+		return err
+	}
+	if q.ConsumerCount < 2 || strings.HasPrefix(s.conn.RabbitMQVersion(), "3.8.") {
+		return s.cancel(ctx)
+	}
+	return s.withPlaceholder(ctx, queue, func() error {
+		return cmp.Or(s.cancel(ctx), s.qos(ctx, prefetch)) // its reply follows the cancellation
+	})
 }
 
 // checkNoStream returns errIsStream if a queue that has just accepted a consumer is a stream of

@@ -166,6 +166,9 @@ func (t *transfer) round(started func()) error {
 
 func (t *transfer) cancel() error {
 	t.cancelled = true
+	if t.remote != nil && t.remote.conn.IsRabbitMQ3() && !t.stream.isStream {
+		return t.remote.cancelBeforeOthers(t.draining, t.queue, t.prefetch)
+	}
 	return t.source.cancel(t.draining)
 }
 

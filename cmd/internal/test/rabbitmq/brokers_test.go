@@ -51,6 +51,7 @@ func TestWithRabbitMQ(t *testing.T) {
 		{"gaps between segments", testStreamSegments},
 		{"shovels from a stream", testStreamShovels},
 		{"shovel as the single active consumer", testShovelAsSingleActiveConsumer},
+		{"shovel before a waiting consumer", testShovelThatEndsBeforeAWaitingConsumer},
 		{"slow shovel", testSlowShovel},
 		{"slow migration", testSlowMigration},
 		{"cut shovels", testCutShovels},
