@@ -84,7 +84,7 @@ func (t *transfer) roundOnDemand(changed <-chan struct{}) error {
 
 // endConsumer cancels the consumer, and forwards what it has received.
 func (t *transfer) endConsumer() error {
-	if err := t.source.cancel(t.draining); err != nil {
+	if err := t.cancel(); err != nil {
 		return sourceError(err)
 	}
 	for {

@@ -3,8 +3,9 @@ package shovel
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/bridge/shovel/amqpclient"
@@ -16,9 +17,46 @@ import (
 // maxStreamSilence is how long a stream may deliver nothing before checkSilentStream is called.
 const maxStreamSilence = 30 * time.Second
 
-func (s *remoteSource) isRabbitMQ39() bool {
-	return strings.HasPrefix(s.conn.RabbitMQVersion(), "3.9.")
+// isRabbitMQ3 reports whether the broker is one of the releases 3.first to 3.last.
+func (s *remoteSource) isRabbitMQ3(first, last int) bool {
+	var minor int
+	_, err := fmt.Sscanf(s.conn.RabbitMQVersion(), "3.%d", &minor)
+	return err == nil && first <= minor && minor <= last
 }
+
+// checkCredit finds out whether the source would deliver to a consumer without credit, as a quorum queue
+// of RabbitMQ 3.8 does. It requests a consumer that both types refuse: a classic queue for its priority,
+// and a quorum queue for its global prefetch count. The latter closes the connection, so checkCredit
+// returns errStartOver, and uses the answer for the next one.
+func (t *transfer) checkCredit() error {
+	s := t.remote
+	if s == nil {
+		return nil
+	}
+	s.ignoresCredit, *t.refusedGlobal = *t.refusedGlobal, false
+	if s.ignoresCredit || !s.isRabbitMQ3(8, 8) {
+		return nil
+	}
+	_, err := amqpclient.Call[*amqp091.BasicQosOk](t.running, s.conn, &amqp091.BasicQos{PrefetchCount: 1, Global: true})
+	if err != nil {
+		return err
+	}
+	_, err = amqpclient.Call[*amqp091.BasicConsumeOk](t.running, s.conn,
+		&amqp091.BasicConsume{Queue: t.queue, Arguments: withArgument(nil, priorityName, "none")})
+	switch {
+	case err == nil:
+		return errors.New("the broker accepted a consumer with an invalid " + priorityName)
+	case serverCode(err) == amqp091.NotImplemented:
+		*t.refusedGlobal = true
+		return errStartOver
+	case refuses(err, priorityName):
+		_, err = amqpclient.Call[*amqp091.ChannelOpenOk](t.running, s.conn, &amqp091.ChannelOpen{})
+	}
+	return err
+}
+
+// needsPlaceholder reports whether the source may be a classic queue of RabbitMQ 3.
+func (s *remoteSource) needsPlaceholder() bool { return s.conn.IsRabbitMQ3() && !s.ignoresCredit }
 
 // withPlaceholder calls cancel, which cancels a consumer that may be a queue's single active one.
 //
@@ -33,14 +71,13 @@ func (s *remoteSource) withPlaceholder(ctx context.Context, queue string, cancel
 	return amqpclient.WithIdleConsumer(ctx, s.conn, &amqp091.BasicConsume{Queue: queue, Arguments: arguments}, cancel)
 }
 
-// cancelBeforeOthers is cancel for a queue in which another client's consumer may be waiting. A quorum
-// queue of RabbitMQ 3.8 would ignore the placeholder's credit, so that version gets none.
+// cancelBeforeOthers is cancel for a queue in which another client's consumer may be waiting.
 func (s *remoteSource) cancelBeforeOthers(ctx context.Context, queue string, prefetch int) error {
 	q, err := s.declarePassively(ctx, queue)
 	if err != nil {
 		return err
 	}
-	if q.ConsumerCount < 2 || strings.HasPrefix(s.conn.RabbitMQVersion(), "3.8.") {
+	if q.ConsumerCount < 2 {
 		return s.cancel(ctx)
 	}
 	return s.withPlaceholder(ctx, queue, func() error {
@@ -51,7 +88,7 @@ func (s *remoteSource) cancelBeforeOthers(ctx context.Context, queue string, pre
 // checkNoStream returns errIsStream if a queue that has just accepted a consumer is a stream of
 // RabbitMQ 3.9. That version accepts x-priority for a stream, but does not count its consumers.
 func (s *remoteSource) checkNoStream(ctx context.Context, queue string) error {
-	if !s.isRabbitMQ39() {
+	if !s.isRabbitMQ3(9, 9) {
 		return nil
 	}
 	q, err := s.declarePassively(ctx, queue)
@@ -64,7 +101,7 @@ func (s *remoteSource) checkNoStream(ctx context.Context, queue string) error {
 // missesDeletion reports whether the source may be a stream of RabbitMQ 3.9, which does not cancel the
 // consumers of a deleted stream.
 func (t *transfer) missesDeletion() bool {
-	return t.remote != nil && t.stream.isStream && t.remote.isRabbitMQ39()
+	return t.remote != nil && t.stream.isStream && t.remote.isRabbitMQ3(9, 9)
 }
 
 // checkSilentStream returns errStartOver, so that a new connection compares the stream with its position.

@@ -30,6 +30,8 @@ type remoteSource struct {
 	watching  sync.WaitGroup
 	probe     atomic.Pointer[probe] // the latest one; nil before the first
 	probed    *probe                // the one that next belongs to, or nil
+
+	ignoresCredit bool // see checkCredit
 }
 
 // reserveFunc is the type of Broker.ReserveIncoming.
@@ -162,6 +164,9 @@ func (s *remoteSource) bind(ctx context.Context, queue, exchange, key string) er
 }
 
 func (s *remoteSource) inspect(string) (kind sourceKind, end, number uint64) {
+	if s.isRabbitMQ3(0, 8) { // these have no streams, and accept their arguments for any queue
+		return notStream, 0, 0
+	}
 	return unknownKind, 0, 0
 }
 
@@ -199,7 +204,7 @@ func (s *remoteSource) replace(ctx context.Context, queue string, prefetch int, 
 		return err
 	}
 	cancel := func() error { return s.drop(ctx, previous, prefetch) }
-	if !s.conn.IsRabbitMQ3() {
+	if !s.needsPlaceholder() {
 		return cancel()
 	}
 	if _, err := s.count(ctx, queue); err != nil { // its reply follows the first deliveries

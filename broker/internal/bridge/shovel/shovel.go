@@ -61,8 +61,9 @@ type shovel struct {
 	attachment *Attachment // of the current attempt, if it is managed
 	detach     func()      // ends that attachment; while follow runs, it owns both
 
-	returns     returns
-	oneConsumer bool // the source has refused a second consumer
+	returns       returns
+	oneConsumer   bool // the source has refused a second consumer
+	refusedGlobal bool // it has refused a global prefetch count; see checkCredit
 }
 
 // run forwards messages, reconnecting after failures, and reports whether it reached its limit.
@@ -169,7 +170,8 @@ func (s *shovel) attempt() error {
 	hop := func() amqp091.Map { return describeHop(s.status.snapshot(), s.config.Broker.ClusterName()) }
 	rewriter := &rewriter{to: &s.spec.Destination, hop: hop, moves: s.spec.Source.Queue != ""}
 	t := &transfer{lifetime: s.lifetime, spec: s.spec, source: from, inbox: in, outlet: out, progress: progress,
-		stream: s.stream, rewrite: rewriter.apply, oneConsumer: &s.oneConsumer, log: s.status.log}
+		stream: s.stream, rewrite: rewriter.apply, oneConsumer: &s.oneConsumer, refusedGlobal: &s.refusedGlobal,
+		log: s.status.log}
 	t.remote, _ = from.(*remoteSource)
 	if a := s.attachment; a != nil {
 		t.rewrite, t.demand = a.rewrite, a.Demand

@@ -31,7 +31,7 @@ func TestRefusalOfAnArgumentIsRecognizedWhateverTheQueueIsNamed(t *testing.T) {
 func TestSourceThatRefusesBothTypesIsRetriedAtOnceOnlyOnce(t *testing.T) {
 	r := &streamReader{store: new(positionStore), from: &spec.Source{End: spec.End{Queue: "in"}}, now: time.Now}
 	for attempt := range 4 {
-		if err := r.open(new(remoteSource), false); err != nil {
+		if err := r.open(&remoteSource{remoteLink: remoteLink{new(amqpclient.Conn)}}, false); err != nil {
 			t.Fatal(err)
 		}
 		argument := priorityName

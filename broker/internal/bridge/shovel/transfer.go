@@ -36,8 +36,9 @@ type transfer struct {
 	stream   *streamReader
 	log      *slog.Logger
 
-	remote      *remoteSource // source, if it is a consumer of another broker
-	oneConsumer *bool         // see shovel.oneConsumer
+	remote        *remoteSource // source, if it is a consumer of another broker
+	oneConsumer   *bool         // see shovel.oneConsumer
+	refusedGlobal *bool         // see shovel.refusedGlobal
 
 	prefetch  int  // of the current consumer
 	inherited int  // unacknowledged deliveries of the consumer that it has replaced
@@ -55,6 +56,9 @@ func (t *transfer) prepare() (err error) {
 	if t.queue = from.Queue; t.queue != "" {
 		if ready, missing, err = ensureQueue(t.running, t.source, &from.End); missing {
 			err = cmp.Or(t.stream.recordMissing(t.running), err)
+		}
+		if err == nil {
+			err = t.checkCredit()
 		}
 	} else if t.queue, err = t.source.declare(t.running, "", nil); err == nil {
 		err = t.source.bind(t.running, t.queue, from.Exchange, from.Key)
@@ -166,7 +170,7 @@ func (t *transfer) round(started func()) error {
 
 func (t *transfer) cancel() error {
 	t.cancelled = true
-	if t.remote != nil && t.remote.conn.IsRabbitMQ3() && !t.stream.isStream {
+	if t.remote != nil && t.remote.needsPlaceholder() && !t.stream.isStream {
 		return t.remote.cancelBeforeOthers(t.draining, t.queue, t.prefetch)
 	}
 	return t.source.cancel(t.draining)

@@ -4,72 +4,173 @@ package rabbitmq
 
 import (
 	"fmt"
+	"net/http"
 	"strconv"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
-// testShovelAsSingleActiveConsumer publishes while a shovel replaces its first consumer.
-func testShovelAsSingleActiveConsumer(t *testing.T, rabbit *broker) {
-	const vhost, count = "single", 300
-	rabbit.put(t, `{}`, "vhosts", vhost)
-	source, w := rabbit.channel(t, "guest", "guest", vhost), startWarren(t, 1)
-	destination := w.channel(t, "guest", "guest", "/")
-	for i := range 9 { // the fault of RabbitMQ 3 depends on timing
+// testShovelConsumers publishes while shovels and links start and end their consumers. The faults of
+// RabbitMQ 3 depend on timing, so each case uses several queues.
+func testShovelConsumers(t *testing.T, rabbit *broker) {
+	w := startWarren(t, 1)
+	w.awaitFederation(t)
+	for _, test := range []struct {
+		name string
+		run  func(up, down *site)
+	}{
+		{"single", testReplacedSingleConsumer},
+		{"quorum", testReplacedQuorumConsumer},
+		{"limit", testShovelThatEndsBeforeAWaitingConsumer},
+		{"link", testLinkThatPausesBeforeAWaitingConsumer},
+		{"empty", testShovelOfAnEmptyAutoDeleteQueue},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			vhost := "consumers-" + test.name
+			rabbit.put(t, `{}`, "vhosts", vhost)
+			test.run(&site{rabbit, t, vhost, rabbit.channel(t, "guest", "guest", vhost)}, newSite(t, w.broker, vhost))
+		})
+	}
+}
+
+func testReplacedSingleConsumer(up, down *site) {
+	for i := range 9 {
 		name, queueType, autoDelete := strconv.Itoa(i), "classic", i%3 == 1
 		if i%3 == 2 {
 			queueType = "quorum"
 		}
-		startSingleConsumer(t, rabbit, w, source, vhost, name, queueType, autoDelete, `"src-predeclared": true`)
-		for n := range count {
-			appendNumbered(t, source, "", name, n, n+1)
-		}
-		await(t, "the messages of "+name, func() bool { return w.length(t, "/", name) >= count })
-		for n := range count {
-			d, _, err := destination.Get(name, true)
-			must(t, err)
-			if d.MessageId != strconv.Itoa(n) {
-				t.Fatalf("%s: got message %s, want %d", name, d.MessageId, n)
-			}
-		}
+		up.declare(name, autoDelete, amqp.Table{"x-queue-type": queueType, "x-single-active-consumer": true})
+		down.shovelFrom(up, name, `"src-predeclared": true`)
+		passOneByOne(up, down, name, 300)
 	}
 }
 
-// testShovelThatEndsBeforeAWaitingConsumer publishes while a shovel leaves the queue to another consumer.
-func testShovelThatEndsBeforeAWaitingConsumer(t *testing.T, rabbit *broker) {
-	const vhost, moved = "waiting", 5
-	rabbit.put(t, `{}`, "vhosts", vhost)
-	source, w := rabbit.channel(t, "guest", "guest", vhost), startWarren(t, 1)
+// testReplacedQuorumConsumer uses queues that drop a requeued message.
+func testReplacedQuorumConsumer(up, down *site) {
+	for i := range 20 {
+		name := strconv.Itoa(i)
+		up.declare(name, false, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 0})
+		down.shovelFrom(up, name, `"src-predeclared": true`)
+		up.awaitConsumer(name)
+		const count = 10
+		for n := range count {
+			up.publishID(name, n)
+			time.Sleep(time.Duration(i) * time.Millisecond) // moves the next message through the replacement
+		}
+		expectIDs(up.t, down.consumeAll(name), 0, count)
+	}
+}
+
+// passOneByOne publishes single messages once the queue has a consumer, and expects them in order.
+func passOneByOne(up, down *site, queue string, count int) {
+	up.awaitConsumer(queue)
+	for n := range count {
+		appendNumbered(up.t, up.ch, "", queue, n, n+1)
+	}
+	expectIDs(up.t, down.consumeAll(queue), 0, count)
+}
+
+// manyMessages take longer to publish than a shovel or link needs to leave their queue.
+const manyMessages = 5000
+
+func testShovelThatEndsBeforeAWaitingConsumer(up, down *site) {
+	const moved = 5
 	for i := range 5 {
 		name := strconv.Itoa(i)
-		startSingleConsumer(t, rabbit, w, source, vhost, name, "classic", false,
-			fmt.Sprintf(`"src-prefetch-count": 1, "src-delete-after": %d`, moved))
-		deliveries, err := rabbit.channel(t, "guest", "guest", vhost).Consume(name, "", true, false, false, false, nil)
-		must(t, err)
-		const count = 5000 // which take longer to publish than the shovel runs
-		for n := range count {
-			must(t, source.Publish("", name, false, false, amqp.Publishing{MessageId: strconv.Itoa(n)}))
+		up.declare(name, false, amqp.Table{"x-single-active-consumer": true})
+		down.shovelFrom(up, name, fmt.Sprintf(`"src-prefetch-count": 1, "src-delete-after": %d`, moved))
+		up.awaitConsumer(name)
+		waiting := up.consumeAll(name)
+		for n := range manyMessages {
+			up.publishID(name, n)
 		}
-		for n := moved; n < count; n++ {
-			if d := <-deliveries; d.MessageId != strconv.Itoa(n) {
-				t.Fatalf("%s: the waiting consumer got message %s, want %d", name, d.MessageId, n)
-			}
-		}
+		expectIDs(up.t, waiting, moved, manyMessages)
 	}
 }
 
-// startSingleConsumer declares a queue whose single active consumer is a shovel with the given members.
-func startSingleConsumer(t *testing.T, rabbit *broker, w *warren, source *amqp.Channel, vhost, name, queueType string,
-	autoDelete bool, members string) {
-	_, err := source.QueueDeclare(name, true, autoDelete, false, false,
-		amqp.Table{"x-queue-type": queueType, "x-single-active-consumer": true})
-	must(t, err)
-	w.put(t, fmt.Sprintf(`{"value": {"src-uri": "amqp://%s/%s", "src-queue": %q, "dest-uri": "amqp://",
-		"dest-queue": %[3]q, %s}}`, rabbit.amqp, vhost, name, members), "parameters", "shovel", "/", name)
-	await(t, "the consumer of "+name, func() bool {
-		q, err := source.QueueDeclarePassive(name, true, false, false, false, nil)
+// testLinkThatPausesBeforeAWaitingConsumer cancels the only consumer of a federated queue.
+func testLinkThatPausesBeforeAWaitingConsumer(up, down *site) {
+	t := up.t
+	down.setUpstream("guest:guest", up, `"prefetch-count": 1`)
+	must(t, down.ch.Qos(1, 0, false))
+	for i := range 5 {
+		name, single := "fed"+strconv.Itoa(i), amqp.Table{"x-queue-type": "classic", "x-single-active-consumer": true}
+		up.declare(name, false, single)
+		down.declare(name, false, single)
+		worker, err := down.ch.Consume(name, name, false, false, false, false, nil)
 		must(t, err)
+		up.awaitConsumer(name)
+		waiting := up.consumeAll(name)
+		up.publishID(name, 0)
+		expectIDs(t, worker, 0, 1) // without an acknowledgement, so the link gets no other message
+		for n := 1; n < manyMessages; n++ {
+			if n == manyMessages/10 {
+				must(t, down.ch.Cancel(name, false))
+			}
+			up.publishID(name, n)
+		}
+		expectIDs(t, waiting, 1, manyMessages)
+	}
+}
+
+// testShovelOfAnEmptyAutoDeleteQueue expects no consumer, whose end would delete the queue.
+func testShovelOfAnEmptyAutoDeleteQueue(up, down *site) {
+	up.declare("q", true, nil)
+	down.shovelFrom(up, "q", `"src-delete-after": "queue-length"`)
+	await(up.t, "the end of the shovel", func() bool {
+		err := down.api.Get(up.t.Context(), adminapi.Path("parameters", "shovel", down.vhost, "q"), nil)
+		return adminapi.Status(err) == http.StatusNotFound
+	})
+	_, err := up.ch.QueueDeclarePassive("q", true, true, false, false, nil)
+	must(up.t, err)
+}
+
+func (s *site) declare(queue string, autoDelete bool, arguments amqp.Table) {
+	_, err := s.ch.QueueDeclare(queue, true, autoDelete, false, false, arguments)
+	must(s.t, err)
+}
+
+// shovelFrom moves a queue of another site to one of the same name, with further members of the definition.
+func (s *site) shovelFrom(up *site, queue, members string) {
+	s.declare(queue, false, nil)
+	s.put(s.t, fmt.Sprintf(`{"value": {"src-uri": "amqp://%s/%s", "src-queue": %q, "dest-uri": "amqp:///%s",
+		"dest-queue": %[3]q, %[5]s}}`, up.amqp, up.vhost, queue, s.vhost, members), "parameters", "shovel", s.vhost, queue)
+}
+
+func (s *site) awaitConsumer(queue string) {
+	await(s.t, "the consumer of "+queue, func() bool {
+		q, err := s.ch.QueueDeclarePassive(queue, true, false, false, false, nil)
+		must(s.t, err)
 		return q.Consumers > 0
 	})
+}
+
+// publishID sends a transient message, and waits for no confirm.
+func (s *site) publishID(queue string, id int) {
+	must(s.t, s.ch.Publish("", queue, false, false, amqp.Publishing{MessageId: strconv.Itoa(id)}))
+}
+
+// consumeAll starts a consumer without acknowledgements on a new connection.
+func (s *site) consumeAll(queue string) <-chan amqp.Delivery {
+	deliveries, err := s.channel(s.t, "guest", "guest", s.vhost).Consume(queue, "", true, false, false, false, nil)
+	must(s.t, err)
+	return deliveries
+}
+
+func expectIDs(t *testing.T, deliveries <-chan amqp.Delivery, first, end int) {
+	t.Helper()
+	for n := first; n < end; n++ {
+		select {
+		case d := <-deliveries:
+			if d.MessageId != strconv.Itoa(n) {
+				t.Fatalf("got message %q from %q, want %d", d.MessageId, d.RoutingKey, n)
+			}
+		case <-time.After(patience):
+			t.Fatalf("message %d did not arrive", n)
+		}
+	}
 }
