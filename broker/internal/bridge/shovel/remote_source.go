@@ -3,7 +3,9 @@ package shovel
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +25,7 @@ type remoteSource struct {
 	config    *Config
 	next      *message    // the one that is being read; nil between messages
 	tag       string      // of the current consumer
+	consumers uint64      // number of calls of nextTag
 	acked     uint64      // number of deliveries acknowledged
 	highest   uint64      // highest tag acknowledged
 	expecting atomic.Bool // messages have been requested
@@ -171,7 +174,18 @@ func (s *remoteSource) inspect(string) (kind sourceKind, end, number uint64) {
 }
 
 func (s *remoteSource) consume(ctx context.Context, queue string, prefetch int, arguments amqp091.Table) error {
-	return s.subscribe(ctx, queue, s.from.ConsumerTag, prefetch, arguments)
+	return s.subscribe(ctx, queue, s.nextTag(), prefetch, arguments)
+}
+
+// nextTag returns a consumer tag that the connection has not used, or "" if the broker chooses it.
+// RabbitMQ tracks a quorum queue's deliveries by tag, and 3.8 strands or loses those of a reused one.
+func (s *remoteSource) nextTag() string {
+	tag := s.from.ConsumerTag
+	if s.consumers++; tag == "" || s.consumers == 1 {
+		return tag
+	}
+	suffix := fmt.Sprintf(".%d", s.consumers)
+	return strings.ToValidUTF8(tag[:min(len(tag), math.MaxUint8-len(suffix))], "") + suffix
 }
 
 func (s *remoteSource) qos(ctx context.Context, prefetch int) error {
@@ -195,12 +209,8 @@ func (s *remoteSource) subscribe(ctx context.Context, queue, tag string, prefetc
 // replace starts a consumer with another prefetch count, and only then cancels the current one, so
 // that an auto-delete queue survives. It does not pause the inbox.
 func (s *remoteSource) replace(ctx context.Context, queue string, prefetch int, arguments amqp091.Table) error {
-	previous, tag, delivered := s.tag, s.from.ConsumerTag, s.inbox.delivered()
-	if tag == previous {
-		const maxTag = 255 - len(".2")
-		tag = tag[:min(len(tag), maxTag)] + ".2"
-	}
-	if err := s.subscribe(ctx, queue, tag, prefetch, arguments); err != nil {
+	previous, delivered := s.tag, s.inbox.delivered()
+	if err := s.consume(ctx, queue, prefetch, arguments); err != nil {
 		return err
 	}
 	cancel := func() error { return s.drop(ctx, previous, prefetch) }

@@ -27,6 +27,7 @@ func testShovelConsumers(t *testing.T, rabbit *broker) {
 		{"quorum", testReplacedQuorumConsumer},
 		{"limit", testShovelThatEndsBeforeAWaitingConsumer},
 		{"link", testLinkThatPausesBeforeAWaitingConsumer},
+		{"workers", testLinkWhoseWorkersComeAndGo},
 		{"empty", testShovelOfAnEmptyAutoDeleteQueue},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -114,6 +115,37 @@ func testLinkThatPausesBeforeAWaitingConsumer(up, down *site) {
 			up.publishID(name, n)
 		}
 		expectIDs(t, waiting, 1, manyMessages)
+	}
+}
+
+// testLinkWhoseWorkersComeAndGo makes a link cancel its consumers while messages are in flight. RabbitMQ
+// can then repeat or reorder those.
+func testLinkWhoseWorkersComeAndGo(up, down *site) {
+	const count = 1000
+	t := up.t
+	down.setUpstream("guest:guest", up, `"prefetch-count": 20`)
+	for _, single := range []bool{false, true} {
+		name := fmt.Sprint("fed-", single)
+		arguments := amqp.Table{"x-queue-type": "quorum", "x-single-active-consumer": single}
+		up.declare(name, false, arguments)
+		down.declare(name, false, arguments)
+		for n := range count {
+			up.publishID(name, n)
+		}
+		for seen := map[string]bool{}; len(seen) < count; {
+			worker, err := down.ch.Consume(name, name, true, false, false, false, nil)
+			must(t, err)
+			select {
+			case d := <-worker:
+				seen[d.MessageId] = true
+			case <-time.After(patience):
+				t.Fatalf("%d of %d messages of %s arrived", len(seen), count, name)
+			}
+			must(t, down.ch.Cancel(name, false))
+			for d := range worker {
+				seen[d.MessageId] = true
+			}
+		}
 	}
 }
 
