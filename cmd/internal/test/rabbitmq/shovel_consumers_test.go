@@ -52,17 +52,11 @@ func testReplacedSingleConsumer(up, down *site) {
 
 // testReplacedQuorumConsumer uses queues that drop a requeued message.
 func testReplacedQuorumConsumer(up, down *site) {
-	for i := range 20 {
+	for i := range 60 {
 		name := strconv.Itoa(i)
 		up.declare(name, false, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 0})
 		down.shovelFrom(up, name, `"src-predeclared": true`)
-		up.awaitConsumer(name)
-		const count = 10
-		for n := range count {
-			up.publishID(name, n)
-			time.Sleep(time.Duration(i) * time.Millisecond) // moves the next message through the replacement
-		}
-		expectIDs(up.t, down.consumeAll(name), 0, count)
+		passOneByOne(up, down, name, 20)
 	}
 }
 
