@@ -32,7 +32,7 @@ func (t *transfer) runOnDemand(started func()) error {
 		} else {
 			_, err = t.forwardNext(demandRecheck, changed)
 		}
-		if err = cmp.Or(err, t.ack(len(t.withheld))); err != nil {
+		if err = cmp.Or(err, t.ack(len(t.withheld)), t.running.Err()); err != nil {
 			return err
 		}
 	}
@@ -41,7 +41,7 @@ func (t *transfer) runOnDemand(started func()) error {
 // forwardNext forwards a batch without acknowledging it, unless idle passes or changed receives first.
 // paused reports that a cancelled consumer has ended.
 func (t *transfer) forwardNext(idle time.Duration, changed <-chan struct{}) (paused bool, err error) {
-	batch, err := t.inbox.take(t.running, min(t.prefetch/2+1, maxBatch), idle, changed)
+	batch, err := t.take(min(t.prefetch/2+1, maxBatch), idle, changed)
 	if paused = errors.Is(err, errPaused); err != nil && !paused && !errors.Is(err, errIdle) {
 		return false, sourceError(err)
 	}
@@ -52,11 +52,12 @@ func (t *transfer) forwardNext(idle time.Duration, changed <-chan struct{}) (pau
 // withheld until there is demand for that. The consumer is cancelled when demand has been too low for
 // idleAfter, or to change its prefetch count. It has usually used up its credit by then; see resize.
 func (t *transfer) roundOnDemand(changed <-chan struct{}) error {
-	if err := t.source.consume(t.running, t.queue, t.prefetch, t.spec.Source.ConsumerArguments); err != nil {
+	if err := t.source.consume(t.finishing, t.queue, t.prefetch, t.spec.Source.ConsumerArguments); err != nil {
 		return sourceError(err)
 	}
+	t.consuming, t.cancelled = true, false
 	var deadline time.Time // zero while demand is sufficient
-	for {
+	for !t.cancelled {
 		wanted, requested := t.wantedPrefetch(), t.prefetch-len(t.withheld)
 		credit, present := t.demand.Credit(wanted)
 		resize := credit >= 2*t.prefetch || 2*wanted <= t.prefetch
@@ -74,20 +75,19 @@ func (t *transfer) roundOnDemand(changed <-chan struct{}) error {
 			idle = time.Until(deadline)
 		}
 		if !present || idle <= 0 || resize && requested <= 0 {
-			return t.endConsumer()
-		}
-		if _, err := t.forwardNext(idle, changed); err != nil {
+			if err := t.cancel(); err != nil {
+				return sourceError(err)
+			}
+		} else if _, err := t.forwardNext(idle, changed); err != nil {
 			return err
 		}
 	}
+	return t.forwardRest()
 }
 
-// endConsumer cancels the consumer, and forwards what it has received.
-func (t *transfer) endConsumer() error {
-	if err := t.cancel(); err != nil {
-		return sourceError(err)
-	}
-	for {
+// forwardRest forwards what a cancelled consumer has received.
+func (t *transfer) forwardRest() error {
+	for t.consuming {
 		before := len(t.withheld)
 		if paused, err := t.forwardNext(confirmTimeout, nil); paused || err != nil {
 			return err
@@ -95,4 +95,5 @@ func (t *transfer) endConsumer() error {
 			return sourceError(errStillConsuming)
 		}
 	}
+	return nil
 }

@@ -4,7 +4,8 @@
 // A source puts its deliveries into an inbox. A transfer takes them out in batches, sends each batch
 // through an outlet, and acknowledges what the destination has confirmed. One batch is in flight at
 // a time. If the destination refuses messages or fails, the outlet retries while the source stays
-// connected, because each requeue counts against the delivery limit of a quorum queue.
+// connected, because each requeue counts against the delivery limit of a quorum queue. For the same
+// reason, a shovel that is stopped first forwards what it has received: see stop.go.
 //
 // A local exchange takes a message even if some of its queues are full. The replicated state keeps
 // their copies: see fsm.PublishOrDefer.

@@ -59,9 +59,18 @@ func (o *outlet) disconnect(l lifetime, failure error) {
 	o.current, o.failure = nil, failure
 }
 
-// send returns nil once it has marked at least one message of the batch as confirmed.
+// ready reports whether the destination could take messages at once.
+func (o *outlet) ready() bool {
+	return o.current != nil && o.current.life().Err() == nil && !o.current.blocked()
+}
+
+// send returns nil once it has marked at least one message of the batch as confirmed. While the shovel
+// is finishing, send makes only one more attempt.
 func (o *outlet) send(l lifetime, batch []*message) error {
-	for pause := minRetry; l.running.Err() == nil; {
+	for pause, last := minRetry, false; !last; {
+		if last = l.running.Err() != nil; last && (l.finishing.Err() != nil || !o.ready()) {
+			break
+		}
 		if err := o.connect(l); err != nil {
 			return err
 		}

@@ -88,5 +88,8 @@ func (p *poller) ack(ctx context.Context, tags []uint64) error {
 func (p *poller) close(ctx context.Context) error {
 	p.abort()
 	defer p.work.Wait()
+	if countsRequeues(p) { // RabbitMQ settles each get separately, and a close discards those that wait
+		_ = sleep(ctx, settleDelay)
+	}
 	return p.source.close(ctx)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/bridge/shovel/amqpclient"
+	"github.com/warrenmq/warren/broker/internal/format/spec"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
@@ -24,33 +25,46 @@ func (s *remoteSource) isRabbitMQ3(first, last int) bool {
 	return err == nil && first <= minor && minor <= last
 }
 
-// checkCredit finds out whether the source would deliver to a consumer without credit, as a quorum queue
-// of RabbitMQ 3.8 does. It requests a consumer that both types refuse: a classic queue for its priority,
-// and a quorum queue for its global prefetch count. The latter closes the connection, so checkCredit
-// returns errStartOver, and uses the answer for the next one.
-func (t *transfer) checkCredit() error {
-	s := t.remote
-	if s == nil {
-		return nil
+// checkClassic examines the queue of a RabbitMQ whose consumers do not reveal enough of its type, and
+// reports whether the queue may be a stream whose count is late. A queue that is not classic may answer by
+// closing the connection. checkClassic then returns errStartOver, and uses the answer for the next one.
+func (t *transfer) checkClassic(ready uint64) (seemsEmpty bool, err error) {
+	s, refused := t.remote, *t.refusedCheck
+	*t.refusedCheck = false
+	switch {
+	case s == nil || s.conn.RabbitMQVersion() == "":
+		return false, nil
+	case s.isRabbitMQ3(8, 8) && refused:
+		s.ignoresCredit = true
+	case s.isRabbitMQ3(8, 8):
+		err = s.requestInvalidConsumer(t.running, t.queue)
+	case s.isRabbitMQ3(9, 9) && !refused && ready == 0 && t.spec.Source.DeleteAfter == spec.AfterQueueLength:
+		// A stream refuses basic.get. Any queue accepts a stream's consumer, whose end could delete it.
+		_, _, err = s.get(t.running, t.queue, 1)
+	default:
+		return ready == 0, nil
 	}
-	s.ignoresCredit, *t.refusedGlobal = *t.refusedGlobal, false
-	if s.ignoresCredit || !s.isRabbitMQ3(8, 8) {
-		return nil
+	if code := serverCode(err); code == amqp091.NotImplemented || code == amqp091.ResourceLocked {
+		*t.refusedCheck = true
+		return false, errStartOver
 	}
-	_, err := amqpclient.Call[*amqp091.BasicQosOk](t.running, s.conn, &amqp091.BasicQos{PrefetchCount: 1, Global: true})
+	return false, err
+}
+
+// requestInvalidConsumer returns nil for a classic queue of RabbitMQ 3.8, which refuses the consumer's
+// priority. A quorum queue refuses its global prefetch count first.
+func (s *remoteSource) requestInvalidConsumer(ctx context.Context, queue string) error {
+	_, err := amqpclient.Call[*amqp091.BasicQosOk](ctx, s.conn, &amqp091.BasicQos{PrefetchCount: 1, Global: true})
 	if err != nil {
 		return err
 	}
-	_, err = amqpclient.Call[*amqp091.BasicConsumeOk](t.running, s.conn,
-		&amqp091.BasicConsume{Queue: t.queue, Arguments: withArgument(nil, priorityName, "none")})
+	_, err = amqpclient.Call[*amqp091.BasicConsumeOk](ctx, s.conn,
+		&amqp091.BasicConsume{Queue: queue, Arguments: withArgument(nil, priorityName, "none")})
 	switch {
 	case err == nil:
 		return errors.New("the broker accepted a consumer with an invalid " + priorityName)
-	case serverCode(err) == amqp091.NotImplemented:
-		*t.refusedGlobal = true
-		return errStartOver
 	case refuses(err, priorityName):
-		_, err = amqpclient.Call[*amqp091.ChannelOpenOk](t.running, s.conn, &amqp091.ChannelOpen{})
+		_, err = amqpclient.Call[*amqp091.ChannelOpenOk](ctx, s.conn, &amqp091.ChannelOpen{})
 	}
 	return err
 }

@@ -34,7 +34,7 @@ type remoteSource struct {
 	probe     atomic.Pointer[probe] // the latest one; nil before the first
 	probed    *probe                // the one that next belongs to, or nil
 
-	ignoresCredit bool // see checkCredit
+	ignoresCredit bool // the queue is a quorum queue of RabbitMQ 3.8, which would deliver to a placeholder
 }
 
 // reserveFunc is the type of Broker.ReserveIncoming.

@@ -17,28 +17,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-const (
-	// drainTimeout is how long a shovel that is told to stop may wait for its last confirms.
-	drainTimeout = 3 * time.Second
-	// minReconnectDelay keeps a failing shovel from occupying a processor.
-	minReconnectDelay = 100 * time.Millisecond
-)
-
-// lifetime holds the two stages in which a shovel stops.
-type lifetime struct {
-	running  context.Context // once it ends, nothing more is published
-	draining context.Context // ends drainTimeout later; for confirms, acknowledgements and closing
-}
-
-// newLifetime returns the lifetime that belongs to running. Call end when it is no longer needed.
-func newLifetime(running context.Context) (l lifetime, end func()) {
-	draining, abort := context.WithCancel(context.Background())
-	stop := context.AfterFunc(running, func() { time.AfterFunc(drainTimeout, abort) })
-	return lifetime{running, draining}, func() {
-		stop()
-		abort()
-	}
-}
+// minReconnectDelay keeps a failing shovel from occupying a processor.
+const minReconnectDelay = 100 * time.Millisecond
 
 // shovel runs one definition.
 type shovel struct {
@@ -61,9 +41,9 @@ type shovel struct {
 	attachment *Attachment // of the current attempt, if it is managed
 	detach     func()      // ends that attachment; while follow runs, it owns both
 
-	returns       returns
-	oneConsumer   bool // the source has refused a second consumer
-	refusedGlobal bool // it has refused a global prefetch count; see checkCredit
+	returns      returns
+	oneConsumer  bool // the source has refused a second consumer
+	refusedCheck bool // it has closed the previous connection in checkClassic
 }
 
 // run forwards messages, reconnecting after failures, and reports whether it reached its limit.
@@ -170,7 +150,7 @@ func (s *shovel) attempt() error {
 	hop := func() amqp091.Map { return describeHop(s.status.snapshot(), s.config.Broker.ClusterName()) }
 	rewriter := &rewriter{to: &s.spec.Destination, hop: hop, moves: s.spec.Source.Queue != ""}
 	t := &transfer{lifetime: s.lifetime, spec: s.spec, source: from, inbox: in, outlet: out, progress: progress,
-		stream: s.stream, rewrite: rewriter.apply, oneConsumer: &s.oneConsumer, refusedGlobal: &s.refusedGlobal,
+		stream: s.stream, rewrite: rewriter.apply, oneConsumer: &s.oneConsumer, refusedCheck: &s.refusedCheck,
 		log: s.status.log}
 	t.remote, _ = from.(*remoteSource)
 	if a := s.attachment; a != nil {
@@ -178,6 +158,11 @@ func (s *shovel) attempt() error {
 	}
 	defer s.follow(in)()
 	if err = t.prepare(); err == nil {
+		if countsRequeues(from) && !s.stream.isStream {
+			var end func()
+			t.finishing, end = extend(s.running, finishTimeout)
+			defer end()
+		}
 		err = t.run(func() {
 			s.commitSlot()
 			s.status.setConsuming(true)

@@ -61,7 +61,7 @@ func (o *outlet) sendStored(l lifetime, m *message) error {
 	if !uploads { // a local publish may be committing, and would be duplicated
 		evict = func(string) { abort(errStalled) }
 	}
-	release, err := o.bodies.reserve(l.running, size, o.status.progress, evict)
+	release, err := o.bodies.reserve(l.finishing, size, o.status.progress, evict)
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func (o *outlet) sendStored(l lifetime, m *message) error {
 	})
 	defer m.unreserve()
 	if uploads { // the upload copies the body, so the previous copy must be on disk
-		o.bodies.incoming(l.running, int(size))()
+		o.bodies.incoming(l.finishing, int(size))()
 	}
 	var found bool
 	if m.body, found, err = m.stored(); err != nil {

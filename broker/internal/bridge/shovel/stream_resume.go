@@ -16,7 +16,7 @@ const clockTolerance = time.Minute
 // messages. AMQP does not identify a stream, so resume first reads the last message again.
 func (t *transfer) resume() (consuming bool, err error) {
 	r := t.stream
-	consume := func() error { return r.consume(t.running, t.source, t.queue, t.prefetch) }
+	consume := func() error { return r.consume(t.finishing, t.source, t.queue, t.prefetch) }
 	if r.Next != nil {
 		r.gaps.expected = *r.Next
 	}

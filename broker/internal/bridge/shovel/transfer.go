@@ -36,12 +36,13 @@ type transfer struct {
 	stream   *streamReader
 	log      *slog.Logger
 
-	remote        *remoteSource // source, if it is a consumer of another broker
-	oneConsumer   *bool         // see shovel.oneConsumer
-	refusedGlobal *bool         // see shovel.refusedGlobal
+	remote       *remoteSource // source, if it is a consumer of another broker
+	oneConsumer  *bool         // see shovel.oneConsumer
+	refusedCheck *bool         // see shovel.refusedCheck
 
 	prefetch  int  // of the current consumer
 	inherited int  // unacknowledged deliveries of the consumer that it has replaced
+	consuming bool // it has started, and its end is not confirmed
 	cancelled bool // it has been told to end
 	resized   bool // it was cancelled only to change the prefetch count
 
@@ -53,18 +54,19 @@ type transfer struct {
 // prepare declares the source's queue and fixes the number of messages to move.
 func (t *transfer) prepare() (err error) {
 	from, ready, missing := &t.spec.Source, uint64(0), false
+	seemsEmpty := false
 	if t.queue = from.Queue; t.queue != "" {
 		if ready, missing, err = ensureQueue(t.running, t.source, &from.End); missing {
 			err = cmp.Or(t.stream.recordMissing(t.running), err)
 		}
 		if err == nil {
-			err = t.checkCredit()
+			seemsEmpty, err = t.checkClassic(ready)
 		}
 	} else if t.queue, err = t.source.declare(t.running, "", nil); err == nil {
 		err = t.source.bind(t.running, t.queue, from.Exchange, from.Key)
 	}
 	if err == nil {
-		err = t.stream.open(t.source, ready == 0 && t.remote != nil && t.remote.conn.RabbitMQVersion() != "")
+		err = t.stream.open(t.source, seemsEmpty)
 	}
 	if err != nil {
 		return sourceError(err)
@@ -101,6 +103,9 @@ func (t *transfer) run(started func()) error {
 		if err = cmp.Or(err, t.ack(len(t.withheld))); err != nil {
 			return err
 		}
+		if err := t.running.Err(); err != nil && t.progress.remaining() > 0 && !t.stream.reached {
+			return err
+		}
 		if t.resized || t.spec.Source.DeleteAfter != spec.AfterQueueLength || t.progress.remaining() == 0 {
 			continue
 		}
@@ -124,12 +129,12 @@ func (t *transfer) run(started func()) error {
 func (t *transfer) round(started func()) error {
 	t.prefetch = int(min(uint64(max(t.wantedPrefetch(), 1)), t.progress.remaining()))
 	t.ackable, t.inherited, t.cancelled, t.resized = t.progress.remaining()-uint64(t.prefetch), 0, false, false
-	consuming, err := t.resume()
-	if err != nil {
+	var err error
+	if t.consuming, err = t.resume(); err != nil {
 		return sourceError(err)
 	}
 	started()
-	if !consuming {
+	if !t.consuming {
 		return nil
 	}
 	for {
@@ -142,8 +147,7 @@ func (t *transfer) round(started func()) error {
 			idle = maxStreamSilence
 		}
 		// With half of the window in a batch, the source refills while the destination works.
-		batch, err := t.inbox.take(t.running, min((max(t.prefetch, t.inherited)+1)/2, maxBatch), idle,
-			t.outlet.current.life().Done())
+		batch, err := t.take(min((max(t.prefetch, t.inherited)+1)/2, maxBatch), idle, t.outlet.current.life().Done())
 		switch {
 		case errors.Is(err, errIdle) && checking:
 			if err := t.checkSilentStream(); err != nil {

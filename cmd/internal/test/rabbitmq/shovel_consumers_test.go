@@ -28,6 +28,7 @@ func testShovelConsumers(t *testing.T, rabbit *broker) {
 		{"limit", testShovelThatEndsBeforeAWaitingConsumer},
 		{"link", testLinkThatPausesBeforeAWaitingConsumer},
 		{"workers", testLinkWhoseWorkersComeAndGo},
+		{"stops", testStopsDuringABacklog},
 		{"empty", testShovelOfAnEmptyAutoDeleteQueue},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -129,17 +130,41 @@ func testLinkWhoseWorkersComeAndGo(up, down *site) {
 		for seen := map[string]bool{}; len(seen) < count; {
 			worker, err := down.ch.Consume(name, name, true, false, false, false, nil)
 			must(t, err)
-			select {
-			case d := <-worker:
-				seen[d.MessageId] = true
-			case <-time.After(patience):
-				t.Fatalf("%d of %d messages of %s arrived", len(seen), count, name)
-			}
+			collectIDs(t, worker, seen, len(seen)+1)
 			must(t, down.ch.Cancel(name, false))
 			for d := range worker {
 				seen[d.MessageId] = true
 			}
 		}
+	}
+}
+
+// testStopsDuringABacklog stops shovels and a link whose sources drop a message that is requeued twice.
+func testStopsDuringABacklog(up, down *site) {
+	const count, stops = 10000, 5
+	t, arguments := up.t, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 1}
+	for name, members := range map[string]string{
+		"plain":  `"src-predeclared": true`,
+		"polled": `"src-poll": true, "src-prefetch-count": 100`,
+		"fed":    "",
+	} {
+		up.declare(name, false, arguments)
+		appendNumbered(t, up.ch, "", name, 0, count)
+		start := func() { down.shovelFrom(up, name, members) }
+		definition := adminapi.Path("parameters", "shovel", down.vhost, name)
+		if name == "fed" {
+			down.declare(name, false, arguments)
+			start = func() { down.setUpstream("guest:guest", up, `"prefetch-count": 100`) }
+			definition = adminapi.Path("parameters", "federation-upstream", down.vhost, "up")
+		}
+		start()
+		deliveries, seen := down.consumeAll(name), map[string]bool{}
+		for i := range stops {
+			collectIDs(t, deliveries, seen, (i+1)*count/2/stops)
+			must(t, down.api.Do(t.Context(), http.MethodDelete, definition, nil, nil))
+			start()
+		}
+		collectIDs(t, deliveries, seen, count)
 	}
 }
 
@@ -185,6 +210,19 @@ func (s *site) consumeAll(queue string) <-chan amqp.Delivery {
 	deliveries, err := s.channel(s.t, "guest", "guest", s.vhost).Consume(queue, "", true, false, false, false, nil)
 	must(s.t, err)
 	return deliveries
+}
+
+// collectIDs adds the IDs of deliveries to seen, until that has the given size.
+func collectIDs(t *testing.T, deliveries <-chan amqp.Delivery, seen map[string]bool, size int) {
+	t.Helper()
+	for len(seen) < size {
+		select {
+		case d := <-deliveries:
+			seen[d.MessageId] = true
+		case <-time.After(patience):
+			t.Fatalf("%d of %d messages arrived", len(seen), size)
+		}
+	}
 }
 
 func expectIDs(t *testing.T, deliveries <-chan amqp.Delivery, first, end int) {

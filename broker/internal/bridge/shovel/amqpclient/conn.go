@@ -63,6 +63,7 @@ type Conn struct {
 	frameMax uint32
 	cluster  string
 	rabbit   string // see RabbitMQVersion
+	warren   bool
 
 	life    context.Context // ends with the cause of the connection's failure
 	end     context.CancelCauseFunc
@@ -84,6 +85,9 @@ func (c *Conn) RabbitMQVersion() string { return c.rabbit }
 
 // IsRabbitMQ3 reports whether RabbitMQVersion is of the series 3.
 func (c *Conn) IsRabbitMQ3() bool { return strings.HasPrefix(c.rabbit, "3.") }
+
+// IsWarren reports whether the server is Warren.
+func (c *Conn) IsWarren() bool { return c.warren }
 
 // Cluster returns the cluster name that the server has announced, or "".
 func (c *Conn) Cluster() string { return c.cluster }

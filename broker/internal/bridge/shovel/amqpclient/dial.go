@@ -89,6 +89,7 @@ func (d Dialer) handshake(c *Conn, r *reader, u spec.URI) (heartbeat time.Durati
 	if strings.HasPrefix(property("platform"), "Erlang") {
 		c.rabbit = property("version")
 	}
+	c.warren = strings.HasPrefix(property("platform"), "Warren ")
 	login, err := d.login(start, u)
 	if err != nil {
 		return 0, err
