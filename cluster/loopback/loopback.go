@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"strconv"
 	"sync"
+	"syscall"
 )
 
 // The ports lie below the kernel's ephemeral range and are divided into blocks. A process owns a
@@ -69,6 +71,12 @@ func claimBlock() error {
 }
 
 func isFree(address string) bool {
+	// A child that is forked now would keep the port until it executes its program. On other systems,
+	// Listen may take this lock itself.
+	if runtime.GOOS == "linux" {
+		syscall.ForkLock.RLock()
+		defer syscall.ForkLock.RUnlock()
+	}
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return false
