@@ -122,7 +122,8 @@ func (a *attachment) setLimit(ch *attachedChannel, m *link.Limit) {
 		}
 		ch.mu.Unlock()
 		if found {
-			if c.SetLimit(m.Total); m.Drain {
+			c.SetLimit(m.Total)
+			if m.Drain {
 				a.startDrain(c, m.Token)
 				return
 			}

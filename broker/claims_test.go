@@ -36,7 +36,8 @@ func TestClaimsAreReleasedWithoutConsumers(t *testing.T) {
 						select {
 						case d := <-c.delivered:
 							kind := fsm.Acknowledge
-							if got++; got%3 == 0 {
+							got++
+							if got%3 == 0 {
 								kind = fsm.Return
 							}
 							// Ignore the error, because the tag may belong to an earlier channel.

@@ -42,7 +42,8 @@ func visitInSteps[K comparable, V any](mu *sync.Mutex, m map[K]V, visit func(K, 
 	visited := 0
 	for k, v := range m {
 		visit(k, v)
-		if visited++; visited%visitStep == 0 {
+		visited++
+		if visited%visitStep == 0 {
 			mu.Unlock()
 			mu.Lock()
 		}

@@ -168,7 +168,8 @@ func TestIndexThatIsFullOfIntervalsIsAStall(t *testing.T) {
 		if r := q.wantReasons(drain.Stalled, drain.KeyIndexFull); !strings.Contains(r.Reasons[0].Detail, "delivery-rate-per-key") {
 			q.t.Errorf("got the detail %q", r.Reasons[0].Detail)
 		}
-		if n += len(q.received(time.Hour)); n != messages {
+		n += len(q.received(time.Hour))
+		if n != messages {
 			q.t.Errorf("got %d of %d messages after the interval", n, messages)
 		}
 	})

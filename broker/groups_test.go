@@ -98,7 +98,8 @@ func TestGetHoldsGroup(t *testing.T) {
 				t.Errorf("got %q, want %q", d.Message.Body, want)
 			}
 		})
-		if check(t, err); found != (want != "") {
+		check(t, err)
+		if found != (want != "") {
 			t.Fatalf("found %v, want %q", found, want)
 		}
 		return tag

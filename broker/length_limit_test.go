@@ -68,7 +68,8 @@ func TestGetFindsMessageRequeuedDuringNewLimit(t *testing.T) {
 	p.Resume()
 	for _, want := range []bool{true, false} {
 		found, err := ch.Get(testContext(t), "q", false, func(*Delivery, uint64) {})
-		if check(t, err); found != want {
+		check(t, err)
+		if found != want {
 			t.Fatalf("found %v, want %v", found, want)
 		}
 	}

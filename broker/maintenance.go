@@ -34,7 +34,8 @@ func (l *leadership) maintain(ctx context.Context) {
 		l.expireDeliveries()
 		l.expireTokens()
 		var sessions []*Session
-		if skip--; skip < 0 {
+		skip--
+		if skip < 0 {
 			sessions = l.listSessions()
 			skip = min(len(sessions)/sessionsPerInterval, maxSkippedIntervals)
 			if time.Since(releasedAt) >= idleInterval {

@@ -120,7 +120,8 @@ func (t *adoption) finish(sessions []resumed) {
 			c.reportJoined()
 		}
 		ch.mu.Unlock()
-		if c.suspendIfRestricted(); c.unchecked { // a change of permissions has skipped it until now
+		c.suspendIfRestricted()
+		if c.unchecked { // a change of permissions has skipped it until now
 			vhost := ch.session.Vhost.Number
 			unchecked[vhost] = append(unchecked[vhost], c.consumer)
 		}

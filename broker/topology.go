@@ -355,7 +355,8 @@ func (s *Session) bindingArguments(ctx context.Context, b Binding) (arguments []
 	}
 	list, bytes := s.machine.ListBindingsBetween(s.Vhost.Number, b.Source, b.Kind, b.Destination, &b.Key), 0
 	for found := range list.Range(0, list.Len()) {
-		if bytes += len(found.Arguments); bytes > maxFoundBindingBytes || list.Len() > maxFoundBindings {
+		bytes += len(found.Arguments)
+		if bytes > maxFoundBindingBytes || list.Len() > maxFoundBindings {
 			return nil, errorf(fsm.ContentTooLarge, "CONTENT_TOO_LARGE - the result exceeds %d bindings or "+
 				"%d bytes of arguments: list them with the management API", maxFoundBindings, maxFoundBindingBytes)
 		}

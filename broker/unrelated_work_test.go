@@ -22,7 +22,8 @@ func TestLargeVhostIsDeletedInSteps(t *testing.T) {
 	check(t, s.PutVhostSettings(testContext(t), "/", fsm.VhostSettings{Protected: true}))
 	for i := range exchanges {
 		name := fmt.Sprint(i)
-		if s.submissions.Post(fsm.PutExchange{Vhost: 1, Name: name, Type: "fanout"}); i < queues {
+		s.submissions.Post(fsm.PutExchange{Vhost: 1, Name: name, Type: "fanout"})
+		if i < queues {
 			s.submissions.Post(fsm.PutQueue{Vhost: 1, Name: name, Exclusive: i%2 == 0, Owner: s.ID})
 			s.submissions.Post(fsm.PutBinding{Vhost: 1, Source: name, Destination: name, Session: s.ID})
 		}
@@ -149,7 +150,8 @@ func TestClosedSessionsAndChannelsLeaveNoUsage(t *testing.T) {
 	for _, session := range []*Session{s, operator} {
 		for id := range uint32(3) {
 			ch, err := session.Channel(id)
-			if check(t, err); id == 0 {
+			check(t, err)
+			if id == 0 {
 				ch.Close()
 			}
 		}

@@ -52,7 +52,8 @@ func (l *link) cancelAnswered(rid uint64) {
 		return
 	}
 	delete(l.abandoned.byCancel, rid)
-	if a.cancels--; a.cancels > 0 {
+	a.cancels--
+	if a.cancels > 0 {
 		return
 	}
 	delete(l.abandoned.byName, a.consumerName)

@@ -51,7 +51,8 @@ func TestMalformedAddressFailsAtOnce(t *testing.T) {
 	for _, address := range []string{"127.0.0.1", "127.0.0.1:99999", "127.0.0.1:1,127.0.0.1:2", "warren:/127.0.0.1:1"} {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		_, err := Dial(ctx, []string{address})
-		if cancel(); err == nil || errors.Is(err, ErrNoLeader) || !strings.Contains(err.Error(), "HOST:PORT") {
+		cancel()
+		if err == nil || errors.Is(err, ErrNoLeader) || !strings.Contains(err.Error(), "HOST:PORT") {
 			t.Errorf("%s: got %v, want the form of an address", address, err)
 		}
 	}

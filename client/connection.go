@@ -164,7 +164,8 @@ func (c *Connection) run(l *link) {
 			return
 		}
 		c.o.log.Warn("connection lost", "server", l.addr, "error", l.cause)
-		if shortLinks++; time.Since(start) > time.Second {
+		shortLinks++
+		if time.Since(start) > time.Second {
 			shortLinks = 0
 		}
 		if shortLinks > 1 { // the first retry is immediate

@@ -111,7 +111,8 @@ func ExampleConsumer_All() {
 		if err := d.Ack(ctx); err != nil && !errors.Is(err, client.ErrStaleDelivery) {
 			log.Fatal(err)
 		}
-		if left--; left == 0 {
+		left--
+		if left == 0 {
 			break
 		}
 	}

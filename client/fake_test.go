@@ -303,7 +303,8 @@ func (f *fake) serve(node int, conn net.Conn) {
 				f.order = append(f.order, p.Sequence)
 			}
 			if f.loseAfter > 0 {
-				if f.loseAfter--; f.loseAfter == 0 {
+				f.loseAfter--
+				if f.loseAfter == 0 {
 					if f.afterLoss != nil {
 						f.afterLoss()
 					}

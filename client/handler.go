@@ -150,7 +150,8 @@ func (p *handlerPool) run(stopTimeout time.Duration) error {
 	if ctx.Err() != nil {
 		err = nil
 	}
-	if stop(err); err != nil {
+	stop(err)
+	if err != nil {
 		abort(err)
 	} else if stopTimeout > 0 {
 		defer time.AfterFunc(stopTimeout, func() { abort(context.Cause(ctx)) }).Stop()

@@ -36,7 +36,8 @@ func TestHeartbeatTimeoutTriggersReconnect(t *testing.T) {
 		c, err := Dial(t.Context(), []string{"a"}, WithDialer(func(context.Context, string) (net.Conn, error) {
 			near, far := net.Pipe()
 			ends = append(ends, far)
-			if dials++; dials == 1 {
+			dials++
+			if dials == 1 {
 				go confirmAll(&hangingConn{far, hung})
 			} else {
 				go confirmAll(far)

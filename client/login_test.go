@@ -75,7 +75,8 @@ func TestDialRetriesALoginThatCannotBeVerifiedYet(t *testing.T) {
 	f := startFake(t, 1)
 	hellos := 0
 	f.rejectWith(func(t native.Type, _ []byte) native.Code {
-		if hellos++; t == native.TypeHello && hellos < 3 {
+		hellos++
+		if t == native.TypeHello && hellos < 3 {
 			return native.NoLeader
 		}
 		return native.OK

@@ -55,7 +55,8 @@ func (w *window) skipParts(l *link, rid uint64) {
 // flight. The caller holds mu.
 func (c *Connection) creditBytes(bytes int) {
 	w := &c.pub
-	if w.inFlightBytes -= bytes; !w.paused || w.inFlightBytes > maxInFlightBytes/2 {
+	w.inFlightBytes -= bytes
+	if !w.paused || w.inFlightBytes > maxInFlightBytes/2 {
 		return
 	}
 	w.paused = false

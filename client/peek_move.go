@@ -126,7 +126,8 @@ func (c *Connection) Peek(ctx context.Context, queue string, p Peek, fn func(*Pe
 			}
 		}
 		from, skip = ok.Next, skip-min(skip, ok.Skipped)
-		if left -= min(left, uint64(len(rows))); from == 0 || p.Limit > 0 && left == 0 {
+		left -= min(left, uint64(len(rows)))
+		if from == 0 || p.Limit > 0 && left == 0 {
 			return nil
 		}
 	}

@@ -353,7 +353,8 @@ func (s *simulated) interrupt(r repetition, name string, lose native.Type, betwe
 		model = nil
 	}
 	if between == adding || between == replacing {
-		if s.check(r.add(name, "2")); !r.queue {
+		s.check(r.add(name, "2"))
+		if !r.queue {
 			model = nil
 		}
 		model = append(slices.Clone(model), "2")

@@ -39,7 +39,8 @@ func (s *simulated) answer(request *client.Delivery, body string) {
 func (s *simulated) expectReply(result <-chan outcome, want string) *client.Delivery {
 	s.Helper()
 	got := <-result
-	if s.check(got.err); string(got.reply.Body) != want {
+	s.check(got.err)
+	if string(got.reply.Body) != want {
 		s.Errorf("got the reply %q, want %q", got.reply.Body, want)
 	}
 	return got.reply
@@ -64,7 +65,8 @@ func (s *simulated) openChannel() *client.Channel {
 func (s *simulated) expectReplyQueues(want int) {
 	s.Helper()
 	queues, err := s.conn.Queues(s.ctx, "warren.gen-")
-	if s.check(err); len(queues) != want {
+	s.check(err)
+	if len(queues) != want {
 		s.Errorf("got %d reply queues, want %d", len(queues), want)
 	}
 	if n := s.conn.PendingRequests(); n != 0 {
@@ -300,7 +302,8 @@ func TestRequestAndReplyWithAMQPPeers(t *testing.T) {
 		_ = peer.PublishWithContext(ctx, "", d.ReplyTo, false, false, amqp.Publishing{CorrelationId: d.CorrelationId, Body: []byte("from AMQP")})
 	})
 	reply, err := o.ch.Request(ctx, "", "q", client.Message{})
-	if o.check(err); string(reply.Body) != "from AMQP" {
+	o.check(err)
+	if string(reply.Body) != "from AMQP" {
 		t.Errorf("got the reply %q, want \"from AMQP\"", reply.Body)
 	}
 }

@@ -388,7 +388,8 @@ func (c *Connection) resolveTransactions() {
 		}) {
 			continue
 		}
-		if delete(c.calls, rid); k.sentEpoch == 0 {
+		delete(c.calls, rid)
+		if k.sentEpoch == 0 {
 			k.finish(nil, ErrStaleDelivery)
 		} else {
 			k.finish(nil, errInterrupted)

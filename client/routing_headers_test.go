@@ -111,7 +111,8 @@ func (s *simulated) expectGroups(queue string) {
 		s.check(err)
 		defer ch.Close(s.ctx)
 		d, err := ch.Get(s.ctx, queue, false)
-		if s.check(err); d == nil && want != "" || d != nil && string(d.Body) != want {
+		s.check(err)
+		if d == nil && want != "" || d != nil && string(d.Body) != want {
 			s.Fatalf("a new channel got %+v from %s, want %q", d, queue, want)
 		}
 	}
@@ -196,7 +197,8 @@ func TestMessagesWaitForAFullOrMissingDestination(t *testing.T) {
 		for len(got) < 3 {
 			s.advance()
 			d, err := s.ch.Get(s.ctx, "full", true)
-			if s.check(err); d != nil {
+			s.check(err)
+			if d != nil {
 				got[string(d.Body)]++
 			}
 		}

@@ -305,7 +305,8 @@ func (c *Connection) handleSettleReply(r *native.SettleOK) error {
 		return nil
 	}
 	s.unknown = append(s.unknown, r.Unknown...)
-	if s.done(err); s.finished {
+	s.done(err)
+	if s.finished {
 		s.ch.held.remove(s.tags...)
 	}
 	return nil

@@ -41,7 +41,8 @@ func (t *topology) init() {
 // countConsumers changes the number of a queue's consumers, and returns the new number.
 func (t *topology) countConsumers(queue string, by int) int {
 	t.init()
-	if t.consumers[queue] += by; t.consumers[queue] == 0 {
+	t.consumers[queue] += by
+	if t.consumers[queue] == 0 {
 		delete(t.consumers, queue)
 	}
 	return t.consumers[queue]
@@ -70,7 +71,8 @@ func (t *topology) forgetBinding(key string) {
 	}
 	delete(t.bindings, key)
 	for _, end := range endpointsOf(&b) {
-		if delete(t.bindingsAt[end], key); len(t.bindingsAt[end]) == 0 {
+		delete(t.bindingsAt[end], key)
+		if len(t.bindingsAt[end]) == 0 {
 			delete(t.bindingsAt, end)
 		}
 	}

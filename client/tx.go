@@ -150,7 +150,8 @@ func (t *Tx) Commit(ctx context.Context) ([]uint32, error) {
 		for i := range ops {
 			op := &ops[i]
 			k.publishes = k.publishes || op.Kind == native.TypePublish
-			if inline += len(op.Body); !isReply(op.Exchange, op.RoutingKey) && (len(op.Body) > native.MaxInlineBody || len(op.Body) > 0 && inline > maxTxInline) {
+			inline += len(op.Body)
+			if !isReply(op.Exchange, op.RoutingKey) && (len(op.Body) > native.MaxInlineBody || len(op.Body) > 0 && inline > maxTxInline) {
 				inline -= len(op.Body)
 				b = c.appendParts(b, t.ch.number, op.Body, &op.Upload)
 			}

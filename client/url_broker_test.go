@@ -28,11 +28,13 @@ func TestDialAndStatusOfWithAURL(t *testing.T) {
 	o.check(err)
 	defer conn.Close(o.ctx)
 	queues, err := conn.Queues(o.ctx, "")
-	if o.check(err); len(queues) != 0 {
+	o.check(err)
+	if len(queues) != 0 {
 		t.Errorf("got the queues %v, want those of the empty vhost", queues)
 	}
 	status, err := client.StatusOf(o.ctx, url, dialer)
-	if o.check(err); status.Leader == "" {
+	o.check(err)
+	if status.Leader == "" {
 		t.Errorf("got the status %+v, want one with a leader", status)
 	}
 

@@ -233,7 +233,8 @@ type converter struct{ elements int }
 
 // convert returns an unsupported value unchanged, for the encoder to refuse.
 func (c *converter) convert(value any, depth int) (_ any, err error) {
-	if c.elements++; c.elements > amqp091.MaxTableElements {
+	c.elements++
+	if c.elements > amqp091.MaxTableElements {
 		return nil, fmt.Errorf("%w: more than %d elements", native.ErrTable, amqp091.MaxTableElements)
 	}
 	if depth > amqp091.MaxTableDepth {

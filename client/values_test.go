@@ -161,7 +161,8 @@ func TestDurationsAsArguments(t *testing.T) {
 		} {
 			s.check(step.change())
 			sent, err := s.ch.Publish(s.ctx, "x", "", client.Message{Headers: table{"colour": "red", "wait": 1000}})
-			if s.check(err); sent.Routed != step.routed {
+			s.check(err)
+			if sent.Routed != step.routed {
 				s.Errorf("routed to %d queues, want %d", sent.Routed, step.routed)
 			}
 		}

@@ -51,7 +51,8 @@ func TestPublishWindowIsFIFO(t *testing.T) {
 					}
 				}
 				synctest.Wait()
-				if c.mu.Lock(); len(want) == 2 && c.pub.count != 2 {
+				c.mu.Lock()
+				if len(want) == 2 && c.pub.count != 2 {
 					t.Error("the next publish is still waiting")
 				}
 				c.mu.Unlock()

@@ -167,7 +167,8 @@ func TestHandlePrefetchFollowsTheHandlers(t *testing.T) {
 		})()
 		expect := func(when string, want uint32) {
 			rows, err := s.conn.Consumers(s.ctx, "")
-			if s.check(err); len(rows) != 1 || rows[0].Prefetch != want {
+			s.check(err)
+			if len(rows) != 1 || rows[0].Prefetch != want {
 				s.Errorf("%s: got consumers %+v, want a prefetch of %d", when, rows, want)
 			}
 		}

@@ -62,7 +62,8 @@ func TestNodeKeepsCommittedEntriesThatTheLeaderLacks(t *testing.T) {
 				}
 				<-time.After(11 * time.Second)
 				want := good.fsm.all()
-				if s.net.Isolate(good.name, s.names()...); !c.keepsRunning {
+				s.net.Isolate(good.name, s.names()...)
+				if !c.keepsRunning {
 					s.crash(good)
 				}
 				s.crash(copied)

@@ -46,7 +46,8 @@ func TestElectionAfterFollowerRestart(t *testing.T) {
 			})
 		}
 		mean := sum / time.Duration(runs)
-		if t.Logf("restarted %t: mean %v, worst %v", restart, mean, worst); mean > 200*time.Millisecond {
+		t.Logf("restarted %t: mean %v, worst %v", restart, mean, worst)
+		if mean > 200*time.Millisecond {
 			t.Error("mean failover time exceeds 200ms")
 		}
 	}

@@ -67,7 +67,8 @@ func TestReturningFollowerDoesNotFillTheLeadersDisk(t *testing.T) {
 				s.start(behind)
 				behind.syncDelay.Store(int64(c.fsync))
 				for i := range 15 * perSecond {
-					if put(consumed); c.stalls && i == 2*perSecond {
+					put(consumed)
+					if c.stalls && i == 2*perSecond {
 						behind.inbound.Store(2 << 10)
 					}
 				}

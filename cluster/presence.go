@@ -14,7 +14,8 @@ func (n *Node) Presence() (p Presence) {
 			p.Voters++
 		}
 		if string(s.ID) != n.server && !n.book.IsAlive(string(s.ID)) {
-			if p.AbsentMembers++; voter {
+			p.AbsentMembers++
+			if voter {
 				p.AbsentVoters++
 			}
 		}

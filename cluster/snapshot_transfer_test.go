@@ -67,7 +67,8 @@ func TestInterruptedSnapshotTransferRestarts(t *testing.T) {
 			}
 			<-time.After(100 * time.Millisecond)
 			name, size := receiving()
-			if streams[name]++; size < 2<<20 {
+			streams[name]++
+			if size < 2<<20 {
 				continue
 			}
 			switch interrupted {

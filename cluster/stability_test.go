@@ -58,7 +58,8 @@ func (s *simulation) settle() (leader *machine, followers []*machine) {
 	<-time.After(3 * time.Second)
 	leader = s.leader()
 	for _, m := range s.machines {
-		if m.changes.take(); m != leader && m.node != nil {
+		m.changes.take()
+		if m != leader && m.node != nil {
 			followers = append(followers, m)
 		}
 	}

@@ -118,7 +118,8 @@ func TestRecoveredNodeAndEmptyNodesFormHealthyCluster(t *testing.T) {
 			before := survivor.node.ClusterID()
 			s.crashAll()
 			for _, m := range s.others(survivor) {
-				if m.wipe(); c.last {
+				m.wipe()
+				if c.last {
 					s.start(m)
 				}
 			}

@@ -55,7 +55,8 @@ func BenchmarkBacklog(b *testing.B) {
 					w.longest = 0
 					for left := n; left > 0; {
 						handled := c.step(w)
-						if left -= handled; handled == 0 {
+						left -= handled
+						if handled == 0 {
 							w.now += 20
 						}
 						w.do(Purge{Queue: out.Number})

@@ -259,7 +259,10 @@ func (s *state) deleteBindingsInto(q *queue) {
 		b := q.into[len(q.into)-1]
 		if bulk[b.source] == 0 {
 			s.deleteBinding(b)
-		} else if s.detachBinding(b); b.source.shouldAutoDelete() {
+			continue
+		}
+		s.detachBinding(b)
+		if b.source.shouldAutoDelete() {
 			s.deleteExchange(b.source)
 		}
 	}

@@ -152,7 +152,8 @@ func (r *router) withinLimit(v *vhost, route func()) (refusal Result) {
 	if limit := v.limits.value(limitTransactionCopies); limit >= 0 {
 		r.matcher.MaxSteps = int(min(max(limit, minRouteWork), math.MaxInt32/routeStepsPerCopy)) * routeStepsPerCopy
 	}
-	if route(); r.matcher.Exhausted() {
+	route()
+	if r.matcher.Exhausted() {
 		refusal = refuse(PreconditionFailed, "routing the message takes longer than max-transaction-copies of "+
 			"vhost '%s' allows; use fewer CC and BCC keys, or fewer bindings", v.name)
 	}

@@ -48,7 +48,8 @@ func (x *deferralIndex) add(q, target *queue) {
 
 func (x *deferralIndex) remove(q *queue) {
 	exchange, _ := q.deferralNames()
-	if delete(x.byExchange[exchange], q); len(x.byExchange[exchange]) == 0 {
+	delete(x.byExchange[exchange], q)
+	if len(x.byExchange[exchange]) == 0 {
 		delete(x.byExchange, exchange)
 	}
 	x.count--
@@ -143,7 +144,8 @@ func (s *state) releaseDeferred(q *queue, c *Release) Result {
 	}
 	s.entry.capacityChecked = false
 	s.counters.released++
-	if s.removeDelayed(q, c.Sequence); q.messages.Len() == 0 {
+	s.removeDelayed(q, c.Sequence)
+	if q.messages.Len() == 0 {
 		s.deleteQueue(q)
 	}
 	return Result{Messages: 1, Routed: 1}

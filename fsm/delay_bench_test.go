@@ -40,7 +40,8 @@ func BenchmarkDelayed(b *testing.B) {
 		for n := 0; n < b.N; {
 			numbers := m.Delaying(clock)
 			if len(numbers) == 0 {
-				if clock += 100; m.Totals().Waiting == 0 {
+				clock += 100
+				if m.Totals().Waiting == 0 {
 					b.Fatalf("ran out of delayed messages after %d", n)
 				}
 				continue

@@ -101,11 +101,13 @@ func (m *Machine) countDue(vhost uint64, now int64, count, bytes int, without ma
 			}
 			entering[q.target] = more
 		}
-		if bytes -= q.messages.ListedBytes(&cache, sequence); bytes < 0 && len(counts) > 0 {
+		bytes -= q.messages.ListedBytes(&cache, sequence)
+		if bytes < 0 && len(counts) > 0 {
 			break
 		}
 		counts[q.number]++
-		if count--; count == 0 {
+		count--
+		if count == 0 {
 			break
 		}
 	}

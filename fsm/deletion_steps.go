@@ -24,7 +24,8 @@ func (m *Machine) VhostDeletionStep(vhost uint64) (commands []Command, objects i
 	budget := deletedPerStep
 	for _, q := range v.queues {
 		commands = append(commands, q.deletion())
-		if budget -= 1 + len(q.into); budget <= 0 {
+		budget -= 1 + len(q.into)
+		if budget <= 0 {
 			return commands, objects
 		}
 	}
@@ -36,7 +37,8 @@ func (m *Machine) VhostDeletionStep(vhost uint64) (commands []Command, objects i
 			continue
 		}
 		commands = append(commands, DeleteExchange{Vhost: vhost, Name: e.name})
-		if budget -= 1 + len(e.from) + len(e.into); budget <= 0 {
+		budget -= 1 + len(e.from) + len(e.into)
+		if budget <= 0 {
 			break
 		}
 	}

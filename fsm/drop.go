@@ -105,7 +105,8 @@ func (s *state) applyDropExclusive(c *DropExclusive, term uint64) Result {
 	queues, remain := s.drop.exclusiveBefore(term)
 	for limit := c.Limit; limit > 0 && remain > 0; limit-- {
 		s.deleteQueue(queues.Front().Value.(*queue))
-		if remain--; queues.Len() == 0 {
+		remain--
+		if queues.Len() == 0 {
 			queues, remain = s.drop.exclusiveBefore(term)
 		}
 	}

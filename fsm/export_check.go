@@ -46,7 +46,8 @@ func verifyImage(b []byte, totals map[uint64]msgstore.Totals, level uint16) (*im
 	if err != nil {
 		return nil, err
 	}
-	if c.checkDerived(s); c.Err != nil {
+	c.checkDerived(s)
+	if c.Err != nil {
 		return nil, c.Err
 	}
 	for e := s.byNumber.Front(); e != nil; e = e.Next() {

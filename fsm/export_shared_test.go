@@ -33,7 +33,8 @@ func restoreLogged(t *testing.T, backup []byte) *loggedNode {
 	commands := restoreCommands(t, backup)
 	for i, c := range commands {
 		s.add(c)
-		if must(t, n.follow(s.entries)); i == len(commands)/2 || i == len(commands)-1 {
+		must(t, n.follow(s.entries))
+		if i == len(commands)/2 || i == len(commands)-1 {
 			n.compact(t)
 			n = mustOpenLogged(t, n.fs)
 		}
@@ -101,12 +102,14 @@ func TestBackupAndRestoreKeepBodiesShared(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s, n := newScript(c.level, 5), mustOpenLogged(t, vfs.NewMem())
 			bodies := c.publish(s)
-			if must(t, n.follow(s.entries)); c.snapshot {
+			must(t, n.follow(s.entries))
+			if c.snapshot {
 				must(t, n.snapshot())
 				n = mustOpenLogged(t, n.fs)
 			}
 			s.add(raiseTo(17)...)
-			if must(t, n.follow(s.entries)); !bytes.Equal(backupOf(t, n.Machine), exportOf(t, n.Machine)) {
+			must(t, n.follow(s.entries))
+			if !bytes.Equal(backupOf(t, n.Machine), exportOf(t, n.Machine)) {
 				t.Error("a backup at level 17 has a new format")
 			}
 			s.add(raiseTo(MaxFeatureLevel())...)

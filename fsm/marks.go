@@ -46,7 +46,8 @@ func (m *Machine) Upcoming(number uint64, from func(code uint8) uint64, limit in
 	var codes [256]uint8
 	for _, code := range q.messages.LevelCodes(q.rules.DefaultLevel, codes[:0]) {
 		for at, ok := q.messages.NextInLevel(code, from(code)); ok && n < limit; at, ok = q.messages.NextInLevel(code, at+1) {
-			if n++; n > 1 && runs[len(runs)-1].To+1 == at {
+			n++
+			if n > 1 && runs[len(runs)-1].To+1 == at {
 				runs[len(runs)-1].To = at
 			} else {
 				runs = append(runs, Run{From: at, To: at})

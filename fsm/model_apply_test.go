@@ -268,7 +268,8 @@ func (m *model) putQueue(c *PutQueue) Result {
 	q := &modelQueue{number: m.next(), vhost: v, name: c.Name, durable: c.Durable && !c.Exclusive, exclusive: c.Exclusive, autoDelete: c.AutoDelete,
 		keepAll: quorum, retry: bytes.Contains(c.Arguments, []byte("retry")),
 		arguments: c.Arguments, since: m.clock, window: newModelWindow(c.Arguments)}
-	if q.limits(c.Arguments); quorum && q.overflow == "reject-publish-dlx" {
+	q.limits(c.Arguments)
+	if quorum && q.overflow == "reject-publish-dlx" {
 		q.overflow = "drop-head"
 	}
 	m.configureQueue(q)

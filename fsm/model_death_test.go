@@ -105,7 +105,8 @@ func (m *model) deadLetter(c *DeadLetter) Result {
 	m.enqueue(reached, "amq.fanout", c.Message.RoutingKey, StripBCC(d.Properties), body, history, uint8(len(history)))
 	m.checked = false
 	m.recordRouted(routing, &c.Message, routed > 0 && fresh == len(reached))
-	if routed -= fresh - len(reached); routed > 0 {
+	routed -= fresh - len(reached)
+	if routed > 0 {
 		m.counters.deadLettered++
 	} else {
 		m.counters.deadUnrouted++

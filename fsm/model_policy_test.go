@@ -141,7 +141,8 @@ func (m *model) deletePolicy(c *DeletePolicy) Result {
 	if v == nil {
 		return Result{Code: NotFound}
 	}
-	if m.removePolicy(v, c.Operator, c.Name); len(m.policies) == before {
+	m.removePolicy(v, c.Operator, c.Name)
+	if len(m.policies) == before {
 		return Result{Code: NotFound}
 	}
 	m.applyPolicies()

@@ -405,7 +405,8 @@ func (m *model) settle(c *Settle) Result {
 			if inRuns(c.Runs, q.live[i].Sequence) {
 				x := &q.live[i]
 				x.claimed = false
-				if x.DeliveryCount++; q.retry && (q.limit < 0 || int64(x.DeliveryCount) <= q.limit) {
+				x.DeliveryCount++
+				if q.retry && (q.limit < 0 || int64(x.DeliveryCount) <= q.limit) {
 					x.NotBefore = max(m.clock, 1) + min(int64(10)<<min(x.DeliveryCount-1, 10), 70)
 				} else if m.featureLevel >= 1 && q.pendingClaims > 0 && (q.limit < 0 || int64(x.DeliveryCount) <= q.limit) {
 					q.pendingClaims--

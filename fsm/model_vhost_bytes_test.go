@@ -80,7 +80,8 @@ func (m *model) vhostsAccept(c *Transaction) bool {
 		if m.exchange(v, p.Exchange).window.has(p, m.clock) {
 			continue
 		}
-		if grown[v] += m.growth(p, hasSettles(c)); !m.hasCapacity(v, grown[v]) {
+		grown[v] += m.growth(p, hasSettles(c))
+		if !m.hasCapacity(v, grown[v]) {
 			return false
 		}
 	}

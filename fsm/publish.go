@@ -176,7 +176,8 @@ func (s *state) storeRouted(e *exchange, p *Publish, queues []*queue, w *withhol
 		var full bool
 		queues, full = s.filterDuplicates(queues, p.Properties, uint64(len(body)))
 		accepted := routed > 0 && !full && (w == nil || len(w.withheld) == 0)
-		if s.recordRouted(p.Properties, accepted); accepted {
+		s.recordRouted(p.Properties, accepted)
+		if accepted {
 			s.dedup.RecordSeen(e.publishWindow(), p.Properties, s.clock)
 		}
 	}
@@ -312,7 +313,8 @@ func (s *state) applyTransaction(c *Transaction) Result {
 		top := max(highest[id], s.findProducer(p.Vhost, p.Producer).Highest())
 		key := uploadKey{p.Session, p.Upload}
 		_, r := s.checkPublish(p, top)
-		if size += len(p.Body); size > MaxTransactionBytes {
+		size += len(p.Body)
+		if size > MaxTransactionBytes {
 			r = refuse(PreconditionFailed, "transaction exceeds %d bytes", MaxTransactionBytes)
 		}
 		if p.Upload != 0 && used[key] {

@@ -41,7 +41,8 @@ func (m *Machine) QueueUsage(number uint64, unacked []Run) (u QueueUsage) {
 		for ; q != nil && r.From <= r.To; r.From += measureStep {
 			step := Run{From: r.From, To: min(r.To, r.From+measureStep-1)}
 			q.messages.Measure([]Run{step}, &all, &census)
-			if measured += step.To - step.From + 1; measured >= measureStep {
+			measured += step.To - step.From + 1
+			if measured >= measureStep {
 				m.mu.RUnlock() // lets a waiting Apply run
 				m.mu.RLock()
 				q, measured = stateOf(m).queues[number], 0

@@ -48,7 +48,8 @@ func (r *Replay) Apply(index, term uint64, entry []byte) (c Comparison, err erro
 	if n := m.hashes.audits; n > audits {
 		c = Comparison{Index: m.hashes.audited[(n-1)%auditedHashes].index, Equal: stateOf(m).entry.suspect == nil}
 	}
-	if r.unwritten += len(entry); r.unwritten >= replayFlushBytes || stateOf(m).memory.Unwritten >= replayFlushBytes {
+	r.unwritten += len(entry)
+	if r.unwritten >= replayFlushBytes || stateOf(m).memory.Unwritten >= replayFlushBytes {
 		err = r.flush()
 	}
 	return c, err

@@ -92,7 +92,8 @@ func (s *state) checkEmpty(replace bool) Result {
 	}
 	var vhosts, exchanges, policies int
 	for _, v := range s.vhosts {
-		if policies += v.policies.Len(); v.name != "/" {
+		policies += v.policies.Len()
+		if v.name != "/" {
 			vhosts++
 		}
 		for name := range v.exchanges {
@@ -164,7 +165,8 @@ func (s *state) dispatchRestoring(c Command) Result {
 		return s.dispatch(c)
 	case *RestorePart:
 		p.received += uint64(len(c.Bytes))
-		if p.buffer.Add(c.Bytes); p.buffer.Received() > s.maxRestoreBuffer() {
+		p.buffer.Add(c.Bytes)
+		if p.buffer.Received() > s.maxRestoreBuffer() {
 			err = fmt.Errorf("its state without messages exceeds %d bytes", s.maxRestoreBuffer())
 		}
 	case *RestoreImage:

@@ -63,7 +63,8 @@ func BenchmarkBindings(b *testing.B) {
 				for b.Loop() {
 					b.StopTimer()
 					m := New(Options{})
-					if mustApply(b, m, 1, s.queues()...); name != "bind" {
+					mustApply(b, m, 1, s.queues()...)
+					if name != "bind" {
 						mustApply(b, m, 2, bind...)
 					}
 					runtime.GC()

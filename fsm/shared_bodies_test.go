@@ -24,7 +24,8 @@ func (s *script) publishLarge(size int) {
 func (n *loggedNode) compact(t *testing.T) {
 	t.Helper()
 	for range 6 {
-		if must(t, n.snapshot()); !n.Uncollected() {
+		must(t, n.snapshot())
+		if !n.Uncollected() {
 			return
 		}
 	}

@@ -264,7 +264,8 @@ func TestFailedInstallStopsApply(t *testing.T) {
 	if _, err := follower.Snapshot(); err == nil {
 		t.Error("a snapshot of the old state succeeded after the failed install")
 	}
-	if follower.Apply(&raft.Log{Index: 2, Term: 1}); fatal == nil {
+	follower.Apply(&raft.Log{Index: 2, Term: 1})
+	if fatal == nil {
 		t.Error("an entry was applied to the old state")
 	}
 	must(t, follower.Restore(io.NopCloser(bytes.NewReader(b.Bytes()))))

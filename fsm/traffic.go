@@ -128,9 +128,11 @@ func scan[Key comparable, Object, Row any](m *Machine, number uint64, objects fu
 		if row, wanted := describe(o); wanted {
 			rows = append(rows, row)
 		}
-		if seen++; seen%scanBatch == 0 {
+		seen++
+		if seen%scanBatch == 0 {
 			flush()
-			if m.mu.RLock(); stateOf(m) != s {
+			m.mu.RLock()
+			if stateOf(m) != s {
 				return
 			}
 		}

@@ -108,12 +108,14 @@ func checkBackgroundIndexes(s *state) error {
 	abandoned, delaying := 0, 0
 	for _, q := range s.queues {
 		if q.autoDelete && q.hadConsumer && !q.inUse {
-			if abandoned++; s.abandoned[q.number] != q {
+			abandoned++
+			if s.abandoned[q.number] != q {
 				return fmt.Errorf("queue %s is not listed as abandoned", q.name)
 			}
 		}
 		if at := q.messages.NextDue(); at != 0 && !q.waitsForTarget() {
-			if delaying++; q.inDelayOrder == 0 || q.vhost.delayOrder.heads[q.inDelayOrder-1] != (delayHead{at, q}) {
+			delaying++
+			if q.inDelayOrder == 0 || q.vhost.delayOrder.heads[q.inDelayOrder-1] != (delayHead{at, q}) {
 				return fmt.Errorf("delay queue %d is not listed as due at %d", q.number, at)
 			}
 		}

@@ -38,7 +38,8 @@ func verifyUsage(s *state) error {
 			sizes.Stored += q.messages.StoredBytes()
 			sizes.Count += q.messages.Len() + q.messages.DyingLen()
 			want.memory.Add(q.memoryUsage)
-			if addWindow(q.window); q.name != "" || q.scheduleKey != nil {
+			addWindow(q.window)
+			if q.name != "" || q.scheduleKey != nil {
 				add(footprint.Queue(q.name, q.arguments))
 			}
 			if q.stream != nil {
@@ -48,7 +49,8 @@ func verifyUsage(s *state) error {
 			}
 		}
 		for _, e := range v.exchanges {
-			if addWindow(e.window); e.name != "" && !strings.HasPrefix(e.name, "amq.") {
+			addWindow(e.window)
+			if e.name != "" && !strings.HasPrefix(e.name, "amq.") {
 				want.exchanges++
 				add(footprint.Exchange(e.name, e.arguments))
 			}
@@ -203,7 +205,8 @@ func TestTopologyLimitsRefuseOnlyNewObjects(t *testing.T) {
 		w := newHarnessAt(t, feature.VhostLimits)
 		stream := w.typedQueue("s", "stream")
 		before, value := w.VhostSize(1).TopologyBytes, uint64(2)
-		if w.do(c.put("a", stream)); c.limit == "max-topology-bytes" {
+		w.do(c.put("a", stream))
+		if c.limit == "max-topology-bytes" {
 			value = 2*w.VhostSize(1).TopologyBytes - before
 		}
 		w.limit(c.limit, value)

@@ -91,7 +91,8 @@ func (r *stepRecorder) beginPublish(v *vhost, p *Publish, uploads *upload.Table)
 	if uploads.HasBody(p) {
 		body = uploads.Body(p)
 	}
-	if r.begin(MessagePublished, "", v, p, body); r.routing && r.will != "" {
+	r.begin(MessagePublished, "", v, p, body)
+	if r.routing && r.will != "" {
 		r.steps[r.at].Reason = "the will of MQTT client '" + r.will + "'"
 	}
 }
@@ -113,14 +114,16 @@ func (r *stepRecorder) retained(p *Publish) {
 
 // beginAt is begin for a message that is stored in q without passing its exchange.
 func (r *stepRecorder) beginAt(q *queue, p *Publish, body []byte) {
-	if r.begin(MessagePublished, "directly to the queue", q.vhost, p, body); r.routing {
+	r.begin(MessagePublished, "directly to the queue", q.vhost, p, body)
+	if r.routing {
 		r.steps[r.at].Place = placeOf(q)
 	}
 }
 
 // beginFrom is begin for a message that leaves q.
 func (r *stepRecorder) beginFrom(event MessageEvent, reason string, q *queue, sequence uint64, p *Publish, body []byte) {
-	if r.begin(event, reason, q.vhost, p, body); r.routing {
+	r.begin(event, reason, q.vhost, p, body)
+	if r.routing {
 		s := &r.steps[r.at]
 		s.Place, s.Runs, s.Count = placeOf(q), []Run{{From: sequence, To: sequence}}, 1
 	}

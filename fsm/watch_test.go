@@ -18,7 +18,8 @@ func (l stepLedger) watch(t *rapid.T, term uint64) *Watch {
 				n := uint64(0)
 				for at := range l {
 					if at[0] == s.Place.Queue && inRuns(s.Runs, at[1]) && !inRuns(s.Kept, at[1]) {
-						if n++; s.Event != MessageRequeued {
+						n++
+						if s.Event != MessageRequeued {
 							delete(l, at)
 						}
 					}

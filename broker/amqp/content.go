@@ -115,7 +115,8 @@ func (c *channel) failContent(err error) error {
 		return err
 	}
 	c.connection.session.ReportDiscard(fsm.MessageRefused, x.Text, c.incoming.exchange, c.incoming.key)
-	if c.discardMessage(); x.Hard() {
+	c.discardMessage()
+	if x.Hard() {
 		return err
 	}
 	c.Fail(x)
@@ -135,7 +136,8 @@ func (c *channel) sendPart() error {
 	}
 	n.partialBytes -= len(part)
 	if m.mandatory && m.parts.MayReturn() {
-		if n.retainedBytes += len(part); n.retainedBytes > maxRetainedBytes {
+		n.retainedBytes += len(part)
+		if n.retainedBytes > maxRetainedBytes {
 			n.retainedBytes -= len(part)
 			return c.failContent(amqp091.Errorf(amqp091.PreconditionFailed, amqp091.BasicPublishID, "incomplete mandatory messages on this connection exceed %d bytes", maxRetainedBytes))
 		}

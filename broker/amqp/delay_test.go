@@ -45,7 +45,8 @@ func expectDelayed(t *testing.T, ch *amqptest.Channel, inner string) {
 	ch.PutWith(x, "key", "now", withDelay(int32(-900)))
 	for acked := 0; acked < 4; {
 		m := ch.Next().Method.(*amqp091.BasicAck)
-		if acked++; m.Multiple {
+		acked++
+		if m.Multiple {
 			acked = int(m.DeliveryTag)
 		}
 	}
@@ -191,7 +192,8 @@ func TestDelaysSurviveFailover(t *testing.T) {
 			if at := time.Since(began); at < due*9/10 || at > max(due+confirmed, leads)+slack {
 				t.Fatalf("message %d arrived after %v, want %v", next, at, due)
 			}
-			if next++; next == messages/2 {
+			next++
+			if next == messages/2 {
 				leader.Kill()
 				c.Leader()
 				leads = time.Since(began)

@@ -21,7 +21,8 @@ func expectSharded(ch *amqptest.Channel, keys int, queues ...string) {
 	home, total := map[string]string{}, 0
 	for _, q := range queues {
 		bodies := ch.Drain(q)
-		if total += len(bodies); len(bodies) == 0 {
+		total += len(bodies)
+		if len(bodies) == 0 {
 			ch.T.Errorf("queue %s is empty", q)
 		}
 		for _, key := range bodies {

@@ -8,7 +8,8 @@ func TestHeadersAloneReserveLittle(t *testing.T) {
 		t.Helper()
 		m := new(incoming)
 		m.Size = size
-		if r.reserve(m); cap(m.Body) != want {
+		r.reserve(m)
+		if cap(m.Body) != want {
 			t.Fatalf("a header for %d bytes reserved %d, want %d", size, cap(m.Body), want)
 		}
 		return m

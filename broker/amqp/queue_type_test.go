@@ -14,7 +14,8 @@ import (
 // durableQueue returns the declaration of a durable queue. kind is its x-queue-type, or "" for none.
 func durableQueue(t *testing.T, queue, kind string, arguments amqp091.Map) *amqp091.QueueDeclare {
 	all := amqp091.Map{}
-	if maps.Copy(all, arguments); kind != "" {
+	maps.Copy(all, arguments)
+	if kind != "" {
 		all["x-queue-type"] = kind
 	}
 	return &amqp091.QueueDeclare{Queue: queue, Durable: true, Arguments: table(t, all)}

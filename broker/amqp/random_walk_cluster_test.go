@@ -91,7 +91,8 @@ func publishDuringTransfer(c *testCluster, queue string) (sent int) {
 	var moving sync.WaitGroup
 	for ; sent < 100 || leader.Node().Leadership().Local; advance(time.Millisecond) {
 		ch.PutWith("", queue, "m", persistent)
-		if sent++; sent >= 100 && !trying.Swap(true) { // a transfer can fail, so it is repeated
+		sent++
+		if sent >= 100 && !trying.Swap(true) { // a transfer can fail, so it is repeated
 			moving.Go(func() {
 				_ = leader.Broker().HandOver(c.t.Context())
 				trying.Store(false)

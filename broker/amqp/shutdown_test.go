@@ -121,7 +121,8 @@ func TestShutdownIsQuick(t *testing.T) {
 				}
 				stopping.Wait()
 				took := time.Since(began)
-				if t.Logf("stopped in %v", took); took > test.within {
+				t.Logf("stopped in %v", took)
+				if took > test.within {
 					t.Errorf("the shutdown took %v, want at most %v", took, test.within)
 				}
 			})

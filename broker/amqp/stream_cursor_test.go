@@ -284,7 +284,8 @@ func TestResetAndDeleteCursor(t *testing.T) {
 			offset   int
 		}{{"2", 2}, {"next", 6}, {"first", 0}, {"last", 5}, {"99", 6}, {"2s", 3}, {"1h", 0}, {between, 3}} {
 			state, created, err := s.admin.ResetCursor(ctx, "s", "c", c.position)
-			if noError(t, err); state.Offset != uint64(c.offset) || created != (i == 0) {
+			noError(t, err)
+			if state.Offset != uint64(c.offset) || created != (i == 0) {
 				t.Errorf("%s: got offset %d, created %v; want offset %d", c.position, state.Offset, created, c.offset)
 			}
 			ch := s.reader(10, withCursor("c"))

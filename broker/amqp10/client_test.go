@@ -235,7 +235,8 @@ func (s *session) attached(handle uint32) *link {
 
 func (s *session) handleTransfer(f wire.Frame) {
 	var t wire.Transfer
-	if s.ok(wire.Decode(f.Body, &t)); s.nextIn == s.windowEnd {
+	s.ok(wire.Decode(f.Body, &t))
+	if s.nextIn == s.windowEnd {
 		s.Fatal("a transfer exceeds the window")
 	}
 	s.nextIn++

@@ -126,7 +126,8 @@ func (c *cluster) ready(queue string) int {
 }
 
 func (c *cluster) setAlarm(on bool) {
-	if c.memory.Store(0); on {
+	c.memory.Store(0)
+	if on {
 		c.memory.Store(2 * memoryLimit)
 	}
 	c.Await("the alarm to change", func() bool { return private[atomic.Bool](c, "amqp.holder.alarm.blocked").Load() == on })

@@ -71,7 +71,8 @@ func TestOutcomesOfDeliveries(t *testing.T) {
 				s.until("settlement", func() bool { return settled || s.confirmed[id].Descriptor() == test.state.Descriptor() })
 				if test.then != nil {
 					m := test.then.get()
-					if c.equal(m.Annotations["x-note"], test.note, i); test.then == work {
+					c.equal(m.Annotations["x-note"], test.note, i)
+					if test.then == work {
 						c.equal([]any{m.Header.FirstAcquirer, m.Header.DeliveryCount}, []any{false, test.state.Field(0).Number()}, i)
 					}
 					s.settle(m, accepted)

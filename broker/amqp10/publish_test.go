@@ -95,7 +95,8 @@ func TestSenderCreditThroughALeaderChange(t *testing.T) {
 		l := s.sender("q")
 		for i := range 2500 {
 			s.until("credit", func() bool { return l.count != l.limit })
-			if l.transfer(wire.Transfer{Settled: i%2 == 0}, "m"); i == 1500 {
+			l.transfer(wire.Transfer{Settled: i%2 == 0}, "m")
+			if i == 1500 {
 				s.pass(3 * time.Millisecond)
 				c.changeLeader()
 			}

@@ -124,7 +124,8 @@ func FuzzCreditModel(f *testing.F) {
 					sender.post(body)
 					m.available[body] = true
 				}
-				if m.step(pick(r, m.links...)); i%200 == 100 {
+				m.step(pick(r, m.links...))
+				if i%200 == 100 {
 					c.changeLeader()
 				}
 			}
@@ -166,7 +167,8 @@ func (s *randomClient) step() {
 		a = pick(r, q, q, coordinator, coordinator, to("sink"), to(""), to("none"), to("/management"), from(wire.Source{Dynamic: true}),
 			from(wire.Source{Address: text("/management")}), settled(from(wire.Source{Address: text("sink")})))
 		a.Handle, s.requested[handle] = handle, a
-		if put(s.session, &a); !rarely() {
+		put(s.session, &a)
+		if !rarely() {
 			s.pass(20 * time.Millisecond)
 		}
 	case n < 15:
@@ -186,7 +188,8 @@ func (s *randomClient) step() {
 		l.post(pick(r, declare, tx.discharge(rarely())))
 	default:
 		t := wire.Transfer{Settled: rarely(), More: rarely(), Aborted: rarely(), State: pick(r, nil, tx.state(nil))}
-		if l.transfer(t, pick[any](r, large(r.IntN(30_000)), addressed("sink"), yes)); t.More && !rarely() {
+		l.transfer(t, pick[any](r, large(r.IntN(30_000)), addressed("sink"), yes))
+		if t.More && !rarely() {
 			put(s.session, &wire.Transfer{Handle: handle, Aborted: rarely()})
 		}
 	}
@@ -204,7 +207,8 @@ func FuzzFrameSequences(f *testing.F) {
 			for range 12 {
 				s := randomClient{c.login(root, wire.Open{MaxFrameSize: some(8192)}).beginWith(5), r, map[uint32]wire.Attach{}}
 				for i := range 300 {
-					if s.step(); i == 150 {
+					s.step()
+					if i == 150 {
 						pick(r, func() {}, c.changeLeader, func() { c.setAlarm(true) })()
 					}
 				}

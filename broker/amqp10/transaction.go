@@ -164,11 +164,13 @@ func (s *session) settleInTransaction(id amqp10.Value, list []delivery, lost boo
 	for _, d := range list {
 		switch {
 		case t != nil && d.tx != nil && !d.tx.discharged:
-			if d.tx.noteSettled(d, o.settled); d.tx != t {
+			d.tx.noteSettled(d, o.settled)
+			if d.tx != t {
 				t.fail(errNotOutstanding)
 			}
 		case t != nil && !d.tx.isConcluded(): // its commit is in flight
-			if t.fail(errNotOutstanding); o.settled {
+			t.fail(errNotOutstanding)
+			if o.settled {
 				s.settleLater(d, afterRollback)
 			}
 		case t != nil:

@@ -141,7 +141,8 @@ func (h *History) Queue(name string, r Rules) {
 
 func (h *History) violation(format string, args ...any) {
 	h.note("VIOLATION "+format, args...)
-	if h.perKind[format]++; h.perKind[format] > maxPerKind {
+	h.perKind[format]++
+	if h.perKind[format] > maxPerKind {
 		return
 	}
 	what := fmt.Sprintf(format, args...)
@@ -361,7 +362,8 @@ func (h *History) Delivered(consumer, queue, id string, redelivered bool, opened
 	// A delivery without the redelivered flag must be the message's first. As an exception, a
 	// client may read an old leader's first delivery after the new leader's redelivery, but not on
 	// a connection that was opened after that redelivery.
-	if c.firsts++; c.firsts > 1 || c.deliveries > 1 && opened.After(c.firstSeen) {
+	c.firsts++
+	if c.firsts > 1 || c.deliveries > 1 && opened.After(c.firstSeen) {
 		h.violation("message %s of queue %s was delivered to %s without the redelivered flag, but that was delivery %d", id, queue, consumer, c.deliveries)
 	}
 	h.checkOrder(consumer, queue, m)
@@ -370,7 +372,8 @@ func (h *History) Delivered(consumer, queue, id string, redelivered bool, opened
 // checkMarked counts a first delivery that is marked as redelivered.
 func (h *History) checkMarked(key markedKey) {
 	if limit := h.rules[key.queue].MaxMarked; limit > 0 {
-		if h.marked[key]++; h.marked[key] == limit+1 {
+		h.marked[key]++
+		if h.marked[key] == limit+1 {
 			h.violation("queue %s marked more than %d first deliveries to %s as redelivered", key.queue, limit, key.consumer)
 		}
 	}

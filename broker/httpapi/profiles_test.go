@@ -31,7 +31,8 @@ func FuzzProfileOptions(f *testing.F) {
 
 func TestProfilesAreNotServedWithoutUsers(t *testing.T) {
 	request, response := httptest.NewRequest("GET", "/debug/pprof/heap", nil), httptest.NewRecorder()
-	if New(Config{}).ServeHTTP(response, request); response.Code != http.StatusServiceUnavailable {
+	New(Config{}).ServeHTTP(response, request)
+	if response.Code != http.StatusServiceUnavailable {
 		t.Errorf("got status %d, want 503", response.Code)
 	}
 	if _, pattern := http.DefaultServeMux.Handler(request); pattern != "" {
@@ -103,7 +104,8 @@ func TestConcurrentProfilesAreLimited(t *testing.T) {
 		expect := func(want int) {
 			synctest.Wait()
 			response := httptest.NewRecorder()
-			if get(response); response.Code != want {
+			get(response)
+			if response.Code != want {
 				t.Errorf("got status %d, want %d", response.Code, want)
 			}
 		}

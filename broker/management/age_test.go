@@ -151,7 +151,8 @@ func TestListingAgesReadsNoMessageFile(t *testing.T) {
 		if n := reads.Load(); n > 0 {
 			t.Errorf("listing the ages read %d times", n)
 		}
-		if o.get("queues?columns=head_message_timestamp"); reads.Load() < queues {
+		o.get("queues?columns=head_message_timestamp")
+		if reads.Load() < queues {
 			t.Errorf("counted %d reads for the timestamps of %d queues", reads.Load(), queues)
 		}
 	}, func(c *server.Config) {

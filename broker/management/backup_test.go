@@ -212,7 +212,8 @@ func TestRestoreKeepsGroupsAndRoutesNothingAgain(t *testing.T) {
 			w.check(err)
 			got := ""
 			_, err = ch.Get(t.Context(), "q", false, func(d *broker.Delivery, _ uint64) { got = string(d.Message.Body) })
-			if w.check(err); got != want {
+			w.check(err)
+			if got != want {
 				t.Errorf("channel %d got %q, want %q", i+1, got, want)
 			}
 		}

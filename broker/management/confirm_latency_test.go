@@ -37,7 +37,8 @@ func TestConfirmLatencyIsWhatAPublisherWaits(t *testing.T) {
 		}
 		count, roundTrip := 0, 2*latency.Seconds()
 		for _, s := range history.Samples {
-			if count += s.Count; s.P50 < 0.95*roundTrip || s.P50 > 2.1*roundTrip {
+			count += s.Count
+			if s.P50 < 0.95*roundTrip || s.P50 > 2.1*roundTrip {
 				t.Errorf("p50 is %v s with a round trip of %v s to the followers", s.P50, roundTrip)
 			}
 		}

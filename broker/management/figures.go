@@ -116,7 +116,8 @@ func (w *figureWriter) add(o object, r *traffic.Report, span traffic.Span, figur
 	for _, f := range figures {
 		details := object{"rate": rounded(r.Rate(f.of...))}
 		if span.Step > 0 {
-			if w.samples += span.Points(); w.samples <= maxSamples {
+			w.samples += span.Points()
+			if w.samples <= maxSamples {
 				addHistory(details, r.History(span, f.of...))
 				details["sampled_since"] = r.SampledSince().UnixMilli()
 			}

@@ -97,7 +97,8 @@ func parseFollowQuery(query url.Values) (q broker.FollowQuery, err error) {
 	q = broker.FollowQuery{Exchange: query.Get("exchange"), Queue: query.Get("queue"), MessageID: query.Get("message_id")}
 	if text := query.Get("trace_id"); text != "" {
 		id, err := hex.DecodeString(text)
-		if copy(q.TraceID[:], id); err != nil || len(id) != len(q.TraceID) || q.TraceID == [16]byte{} {
+		copy(q.TraceID[:], id)
+		if err != nil || len(id) != len(q.TraceID) || q.TraceID == [16]byte{} {
 			return q, badRequest("trace_id must be 32 hexadecimal digits that are not all 0, not %.60q", text)
 		}
 	}

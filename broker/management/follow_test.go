@@ -307,7 +307,8 @@ func TestTraceEndsWithAGap(t *testing.T) {
 	inTracedWorld(t, func(w tracedWorld) {
 		commands := w.leader.Broker().Stats().Commands
 		trace := w.follow(webtest.Root, "")
-		if trace.expect(); w.leader.Broker().Stats().Commands != commands {
+		trace.expect()
+		if w.leader.Broker().Stats().Commands != commands {
 			w.t.Error("the trace wrote to the log")
 		}
 		w.check(w.leader.Broker().HandOver(w.t.Context()))
@@ -377,7 +378,8 @@ func TestSlowTraceDelaysNoClient(t *testing.T) {
 		for range 200 {
 			w.put("nowhere", amqp091.Map{"large": strings.Repeat("x", 100<<10)})
 		}
-		if w.ch.Settled(1, 200); time.Since(began) > 5*time.Second {
+		w.ch.Settled(1, 200)
+		if time.Since(began) > 5*time.Second {
 			w.t.Errorf("the confirms took %v of virtual time", time.Since(began))
 		}
 		records := slow.records()

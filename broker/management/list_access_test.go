@@ -19,7 +19,8 @@ func TestAPermissionChangeAppliesToTheNextNativePage(t *testing.T) {
 		defer conn.Close(t.Context())
 		for page, want := range []int{1, 0} {
 			_, rows, err := conn.ListPage(t.Context(), native.ListQueues, "", uint32(page+1), 1)
-			if w.check(err); len(rows) != want {
+			w.check(err)
+			if len(rows) != want {
 				t.Errorf("page %d has %d rows, want %d", page+1, len(rows), want)
 			}
 			w.root.Permit("%2F", "ann", "", "", "0$")

@@ -42,7 +42,10 @@ func (r *logReplica) catchUp() error {
 			} else if beat.Time.After(until) {
 				return nil
 			}
-		} else if r.index++; record.Index != r.index {
+			continue
+		}
+		r.index++
+		if record.Index != r.index {
 			r.t.Fatalf("got entry %d, want %d", record.Index, r.index)
 		} else if record.Kind == logstream.Command {
 			_, err = r.machine.Apply(record.Index, record.Term, record.Data)
@@ -59,7 +62,8 @@ func TestLogStreamSurvivesALeaderChange(t *testing.T) {
 		w.fillBacklog() // nothing reads the streams meanwhile
 		w.check(w.leader.Broker().HandOver(t.Context()))
 		for _, r := range replicas {
-			if w.check(r.catchUp()); r.machine.Totals().Messages != backlogMessages {
+			w.check(r.catchUp())
+			if r.machine.Totals().Messages != backlogMessages {
 				t.Errorf("got %+v", r.machine.Totals())
 			}
 		}

@@ -38,7 +38,8 @@ func TestEveryMQTTNameCanBeAddressed(t *testing.T) {
 				c.Retain(name, "x")
 				for kind, field := range kinds {
 					path, got := "/api/mqtt/"+kind+"/%2F/"+segment, map[string]any{}
-					if w.check(json.Unmarshal([]byte(api.Must("GET", path, "").Body), &got)); got[field] != name {
+					w.check(json.Unmarshal([]byte(api.Must("GET", path, "").Body), &got))
+					if got[field] != name {
 						t.Errorf("%s: got %v", path, got)
 					}
 					api.Must("DELETE", path, "")

@@ -67,7 +67,8 @@ func benchmarkReads(b *testing.B, n *node) {
 					b.Fatal(err)
 				}
 				size, err := io.Copy(io.Discard, r.Body)
-				if r.Body.Close(); err != nil || r.StatusCode != http.StatusOK {
+				r.Body.Close()
+				if err != nil || r.StatusCode != http.StatusOK {
 					b.Fatalf("got status %d and error %v", r.StatusCode, err)
 				}
 				b.ReportMetric(float64(size), "response-bytes")

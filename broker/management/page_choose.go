@@ -63,7 +63,8 @@ func (l *listResponse[Row]) chooseInOrder(ctx context.Context, q *listQuery,
 	}
 	var positions []int
 	err = l.visitPassing(ctx, q, rows, func(position int, _ *listEntry[Row]) error {
-		if filtered++; q.start() < filtered && filtered <= q.end() {
+		filtered++
+		if q.start() < filtered && filtered <= q.end() {
 			positions = append(positions, position)
 		}
 		return nil

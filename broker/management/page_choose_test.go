@@ -59,12 +59,14 @@ func TestEveryShortcutEqualsAFullSort(t *testing.T) {
 			for variant := range 4 {
 				reverse, search := variant%2 == 1 && field != "", []string{"", "1"}[variant/2]
 				want := slices.DeleteFunc(slices.Clone(all), func(r testRow) bool { return !strings.Contains(r.Name, search) })
-				if slices.SortStableFunc(want, func(a, b testRow) int { return strings.Compare(key(a), key(b)) }); reverse {
+				slices.SortStableFunc(want, func(a, b testRow) int { return strings.Compare(key(a), key(b)) })
+				if reverse {
 					slices.Reverse(want)
 				}
 				query := fmt.Sprintf("sort=%s&sort_reverse=%t&search=%s", field, reverse, search)
 				var whole []testRow
-				if respondTo(t, l, query, &whole); whole == nil || !slices.Equal(whole, want) {
+				respondTo(t, l, query, &whole)
+				if whole == nil || !slices.Equal(whole, want) {
 					t.Fatalf("%v, %s: the whole list differs", sizes, query)
 				}
 				for _, page := range []int{1, 2, len(want)/7 + 1, len(want)/7 + 2} {
@@ -98,7 +100,8 @@ func TestAPageReadsAndBuildsFewRows(t *testing.T) {
 	} {
 		var read, built int
 		l, _ := testList(&read, &built, test.sizes...)
-		if respondTo(t, l, test.query+"&page_size=10", new(any)); read != test.read || built != 10 {
+		respondTo(t, l, test.query+"&page_size=10", new(any))
+		if read != test.read || built != 10 {
 			t.Errorf("%s: read %d rows and built %d, want %d and 10", test.query, read, built, test.read)
 		}
 	}

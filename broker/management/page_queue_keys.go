@@ -66,7 +66,8 @@ func (c *call) queueSortKey(field string) func(*broker.QueueRow) sortKey {
 		return func(q *broker.QueueRow) sortKey { return keyOf(c.streamObject(q)[name]) }
 	}
 	usage := object{}
-	if addQueueUsage(usage, &broker.QueueRow{}, &fsm.QueueUsage{}); usage[field] != nil && !c.figureWriter.disabled {
+	addQueueUsage(usage, &broker.QueueRow{}, &fsm.QueueUsage{})
+	if usage[field] != nil && !c.figureWriter.disabled {
 		return func(q *broker.QueueRow) sortKey {
 			s := c.inspection.QueueStatistics(q)
 			addQueueUsage(usage, q, &s.Usage)

@@ -66,7 +66,8 @@ func (c *call) queueList(vhosts []fsm.VhostInfo) error {
 		item:     func(q *broker.QueueRow) object { return c.queueObject(q, node, w) },
 	}
 	l.complete = func(q *broker.QueueRow, o object) error {
-		if c.addStream(o, q); w.disabled {
+		c.addStream(o, q)
+		if w.disabled {
 			return nil
 		}
 		return c.addQueueStatistics(o, q, w, nodes(), nil)

@@ -45,7 +45,8 @@ func (o observed) holdDelivery() *amqptest.Conn {
 
 func expectKeys(t *testing.T, got []string, want string) {
 	t.Helper()
-	if slices.Sort(got); strings.Join(got, " ") != want {
+	slices.Sort(got)
+	if strings.Join(got, " ") != want {
 		t.Errorf("got the events %q, want %q", got, want)
 	}
 }

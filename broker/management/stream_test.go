@@ -64,8 +64,11 @@ func TestAStalledReaderDelaysNobodyAndGetsTheWholeList(t *testing.T) {
 			var got struct{ Queues, Bindings []json.RawMessage }
 			if i%2 == 0 {
 				w.check(json.Unmarshal(text, &got.Queues))
-			} else if w.check(json.Unmarshal(text, &got)); len(got.Bindings) != 3*queues {
-				t.Errorf("response %d has %d bindings, want %d", i, len(got.Bindings), 3*queues)
+			} else {
+				w.check(json.Unmarshal(text, &got))
+				if len(got.Bindings) != 3*queues {
+					t.Errorf("response %d has %d bindings, want %d", i, len(got.Bindings), 3*queues)
+				}
 			}
 			if len(got.Queues) != queues {
 				t.Errorf("response %d has %d queues, want %d", i, len(got.Queues), queues)

@@ -85,7 +85,8 @@ func TestTakeoverOfABusyConnectionNamesItsCause(t *testing.T) {
 			old := c.connect("k")
 			c.dial("k")
 			for range 40 {
-				switch pass(250 * time.Microsecond); i % 2 {
+				pass(250 * time.Microsecond)
+				switch i % 2 {
 				case 0:
 					old.publish("t", 2, "m")
 				case 1:

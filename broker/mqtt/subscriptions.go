@@ -53,7 +53,8 @@ func (s *subscriptions) topicOf(d *delivery) (string, *mqtt.Error) {
 	}
 	for _, key := range keys {
 		if name := topic.FromKey(key); topic.Valid(name) {
-			if s.match(d, name, func(x *fsm.MQTTSubscription) { found = found || x.Filter != "" }); found {
+			s.match(d, name, func(x *fsm.MQTTSubscription) { found = found || x.Filter != "" })
+			if found {
 				return name, nil
 			}
 		}

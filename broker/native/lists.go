@@ -28,13 +28,15 @@ func (n *connection) list(ctx context.Context, f *native.List, reply native.Repl
 	bytes := 0
 	for row := range listing.All(listing.Slice(c.rows, from, from+size)) {
 		raw := native.AppendRow(nil, row)
-		if bytes += len(raw) + 5; bytes+deliveryOverhead > n.frameMax {
+		bytes += len(raw) + 5
+		if bytes+deliveryOverhead > n.frameMax {
 			return nil, refusal(native.PreconditionFailed, "PRECONDITION_FAILED - the page does not fit in a frame of %d bytes; request a "+
 				"smaller page size, or a larger frame size in hello", n.frameMax)
 		}
 		response.Rows = append(response.Rows, raw)
 	}
-	if c.next += size; c.next < c.rows.Len() {
+	c.next += size
+	if c.next < c.rows.Len() {
 		n.cursors.put(c)
 	}
 	return response, nil

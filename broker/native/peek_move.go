@@ -40,7 +40,8 @@ func (n *connection) peek(ctx context.Context, f *native.Peek, reply native.Repl
 			row.Properties, row.Cut = nil, true
 		}
 		raw := native.AppendRow(nil, row)
-		if capacity -= len(raw); capacity < 0 { // long client and consumer names can fill the frame
+		capacity -= len(raw)
+		if capacity < 0 { // long client and consumer names can fill the frame
 			response.Next = m.Sequence
 			break
 		}

@@ -42,7 +42,8 @@ func (s *Server) removeStream(server string, c net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := s.followers[server]
-	if delete(f.streams, c); len(f.streams) == 0 {
+	delete(f.streams, c)
+	if len(f.streams) == 0 {
 		delete(s.followers, server)
 	}
 }
@@ -74,7 +75,8 @@ func (s *Server) closeSilentFollowers() {
 			f.lastContact, f.silentChecks = heard, 0
 			continue
 		}
-		if f.silentChecks++; f.silentChecks < maxSilentChecks {
+		f.silentChecks++
+		if f.silentChecks < maxSilentChecks {
 			continue
 		}
 		f.silentChecks = 0

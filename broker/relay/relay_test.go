@@ -243,7 +243,8 @@ func TestSlowClientAppliesBackpressureToLeader(t *testing.T) {
 		for {
 			_ = c.SetWriteDeadline(time.Now().Add(500 * time.Millisecond))
 			k, err := c.Write(f)
-			if total += k; err != nil {
+			total += k
+			if err != nil {
 				written <- total
 				return
 			}

@@ -88,7 +88,8 @@ func TestClientCannotSupplyTLSDetailsOverHTTP(t *testing.T) {
 		r := httptest.NewRequestWithContext(netio.WithTLS(t.Context(), given), "GET", "/api/overview", nil)
 		r.Header = http.Header{tlsHeader: {forged, forged}, "Connection": {tlsHeader}, "Authorization": {token}}
 		w := httptest.NewRecorder()
-		if through.ServeHTTP(w, r); w.Body.String() != fmt.Sprint(want, []string{}, len(token)) {
+		through.ServeHTTP(w, r)
+		if w.Body.String() != fmt.Sprint(want, []string{}, len(token)) {
 			t.Errorf("the leader saw %q, want %v", w.Body, want)
 		}
 	}

@@ -220,7 +220,8 @@ func TestUserWithoutWritePermissionCannotUpload(t *testing.T) {
 			s, err := n.Broker().OperateAs(id, broker.Client{}, "/")
 			succeed(t, err)
 			err = s.BodyPart(t.Context(), 1, 0, 2, []byte("a"), 0, broker.CompleterFunc(func(fsm.Result) {}))
-			if s.Close(); (err == nil) != want {
+			s.Close()
+			if (err == nil) != want {
 				t.Errorf("write pattern %q: got error %v, want success = %v", write, err, want)
 			}
 		}

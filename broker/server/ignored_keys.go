@@ -61,7 +61,8 @@ func findIgnoredKeys(state *fsm.Machine) *nodeinfo.Problem {
 			if !hasFairKey(q.Definition) || state.DeliveryRules(q.Number).IgnoredKey == "" {
 				return
 			}
-			if count++; count == 1 || q.Number < oldest.Number {
+			count++
+			if count == 1 || q.Number < oldest.Number {
 				oldest = q
 			}
 		})

@@ -103,7 +103,8 @@ func (a *amqpClients) watchStreams() {
 func (a *amqpClients) beforeFault(ctx context.Context, native *nativecheck.Workload) {
 	a.watchStreams()
 	a.startWorkers()
-	if a.faults++; a.cluster.failovers || a.faults%burstEvery == 1 {
+	a.faults++
+	if a.cluster.failovers || a.faults%burstEvery == 1 {
 		a.Burst(burstLength)
 		if a.mqtt != nil {
 			a.mqtt.Burst(burstLength)
@@ -189,7 +190,8 @@ func (a *amqpClients) judge(result amqpcheck.Result) amqpReport {
 		}
 	}
 	for _, c := range result.Connections {
-		if r.Survived += t.survived(c); c.Consumes {
+		r.Survived += t.survived(c)
+		if c.Consumes {
 			r.Consuming += t.survived(c)
 		}
 		if !c.Forced {

@@ -131,7 +131,8 @@ func runClocks(t *testing.T, seed uint64) {
 			c.mustStart(t, i)
 			time.Sleep(n.between(0, 3*time.Second))
 		}
-		if c.awaitServing(t); seed%3 != 0 {
+		c.awaitServing(t)
+		if seed%3 != 0 {
 			maxLate += time.Since(began)
 		}
 	}

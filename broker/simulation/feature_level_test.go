@@ -65,7 +65,8 @@ func TestLevelRisesOnlyWhenEveryMemberAllowsIt(t *testing.T) {
 	withCluster(t, holdLevelUntilRestart, func(t *testing.T, c *Cluster) {
 		expect := func(when string, level uint16) {
 			t.Helper()
-			if time.Sleep(10 * time.Second); !c.serving() || !c.atLevel(level) {
+			time.Sleep(10 * time.Second)
+			if !c.serving() || !c.atLevel(level) {
 				t.Fatalf("%s: the cluster does not serve at level %d", when, level)
 			}
 		}

@@ -82,7 +82,8 @@ func (n *Nemesis) Run(ctx context.Context) {
 		n.annotator.annotate(n.cluster)
 		pick := n.rand.IntN(total)
 		for _, f := range faults {
-			if pick -= f.weight; pick < 0 {
+			pick -= f.weight
+			if pick < 0 {
 				i := n.victim()
 				if n.cluster.machines[i].process == nil {
 					break // the node failed to start, which is already recorded as a violation

@@ -85,7 +85,8 @@ func (w *Workload) readReplayed(ctx context.Context, name string, r *rand.Rand) 
 	options := client.ConsumeOptions{Stream: client.StreamOptions{Start: client.FromFirst()}}
 	consumer, err := a.ch.Consume(ctx, replayed, options)
 	for ; err != nil; consumer, err = a.ch.Consume(ctx, replayed, options) {
-		if pause(ctx, poll); ctx.Err() != nil {
+		pause(ctx, poll)
+		if ctx.Err() != nil {
 			return
 		}
 	}

@@ -83,7 +83,8 @@ func runSeeds(t *testing.T, count, minSurvived int, prepare func(uint64, *Cluste
 	tracedSeeds, tracedEvents := 0, 0
 	resumed, losses := 0, map[nativecheck.Cause]int{}
 	t.Cleanup(func() {
-		if t.Logf("%d events of %d seeds agree with traces", tracedEvents, tracedSeeds); tracedSeeds >= 8 && tracedEvents < 100*tracedSeeds {
+		t.Logf("%d events of %d seeds agree with traces", tracedEvents, tracedSeeds)
+		if tracedSeeds >= 8 && tracedEvents < 100*tracedSeeds {
 			t.Error("gaps cover too much of the traces")
 		}
 		t.Logf("%d seeds, %d leader changes; AMQP connections survived one %d times, %d of them with consumers; justified closes: %v",

@@ -143,7 +143,8 @@ func (c *coverage) compare(began time.Time, history string, violation func(strin
 		at, id := began.Add(time.Duration(seconds*float64(time.Second))), w[1]
 		during := at.After(c.start.Add(time.Millisecond)) && at.Before(c.end.Add(-time.Millisecond))
 		expect := func(of tracedCopy, ok bool) {
-			if compared++; !ok {
+			compared++
+			if !ok {
 				violation(fmt.Sprintf("%s, but its trace in %s is %v", strings.TrimSpace(line), of.queue, c.steps[of]))
 			}
 		}

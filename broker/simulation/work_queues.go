@@ -77,7 +77,8 @@ func (q *workQueue) publish(name string, r *rand.Rand, backlog, tenants int, def
 		defer a.conn.Close(q.waiting)
 		policy := client.Policy{Name: q.name, Pattern: "^" + q.name + "$", Definition: definition}
 		for a.conn.PutPolicy(q.producing, policy) != nil { // the feature level may still be too low
-			if pause(q.producing, time.Second); q.producing.Err() != nil {
+			pause(q.producing, time.Second)
+			if q.producing.Err() != nil {
 				return
 			}
 		}
@@ -199,7 +200,8 @@ func (q *workQueue) checkLimits(added int) {
 	byTenant := map[string]int{}
 	for end := len(q.jobs) - added + 1; end <= len(q.jobs); end++ {
 		last := q.jobs[end-1]
-		if byTenant[last.tenant]++; byTenant[last.tenant] == meteredKeyUnacked+1 {
+		byTenant[last.tenant]++
+		if byTenant[last.tenant] == meteredKeyUnacked+1 {
 			q.history.Violation("tenant %s exceeds max-unacked-per-key with %s", last.tenant, last.id)
 		}
 		q.checkRate("delivery-rate", q.jobs[:end], meteredInterval, meteredUnacked, func(job) bool { return true })
@@ -220,7 +222,8 @@ func (q *workQueue) checkRate(limit string, jobs []job, interval time.Duration, 
 			continue
 		}
 		period := last.arrived.Sub(jobs[i].arrived)
-		if n++; n > unacked+extraDeliveries+int(period/interval) {
+		n++
+		if n > unacked+extraDeliveries+int(period/interval) {
 			q.history.Violation("%d deliveries in %v exceed %s, up to %s", n, period, limit, last.id)
 			return
 		}
@@ -234,7 +237,8 @@ func (q *workQueue) checkTurns(added int) {
 			if j.tenant != bulkTenant {
 				break
 			}
-			if q.overtaken[id]++; q.overtaken[id] == maxOvertaking+1 {
+			q.overtaken[id]++
+			if q.overtaken[id] == maxOvertaking+1 {
 				q.history.Violation("the key of %s starves behind the backlog of queue %s", id, q.name)
 			}
 		}

@@ -20,7 +20,8 @@ func (s *segment) loadLastWrite(data []byte) (w LastWrite) {
 	end := s.end
 	if f := findFlippedBit(data, end, end, s.seeded, s.lastSum()); f.verified {
 		invert(data, f.bit)
-		if s.scan(data, math.MaxInt64, 0); s.end > end {
+		s.scan(data, math.MaxInt64, 0)
+		if s.end > end {
 			w.File, w.FlippedBit = s.file.Name(), f.bit
 		}
 	}

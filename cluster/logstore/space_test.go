@@ -70,7 +70,8 @@ func TestLargeEntryIsSyncedInSteps(t *testing.T) {
 	mem := vfs.NewMem()
 	opt := Options{Dir: "log", FS: vfs.Hook(mem, func(op vfs.Op, _ string, size int, call func(int) error) error {
 		mu.Lock()
-		if unsynced += size; op == vfs.OpSync {
+		unsynced += size
+		if op == vfs.OpSync {
 			unsynced = 0
 		}
 		peak = max(peak, unsynced)

@@ -309,7 +309,8 @@ func TestLargeSnapshotIsSyncedInSteps(t *testing.T) {
 	var unsynced, peak int
 	files := vfs.Hook(vfs.NewMem(), func(op vfs.Op, name string, size int, call func(int) error) error {
 		if path.Base(name) == streamFile {
-			if unsynced += size; op == vfs.OpSync {
+			unsynced += size
+			if op == vfs.OpSync {
 				unsynced = 0
 			}
 			peak = max(peak, unsynced)

@@ -45,7 +45,8 @@ func (r *reader) ReadAt(b []byte, off int64) (n int, err error) {
 		}
 		read, err := f.ReadAt(b[n:min(int64(len(b)), p.end-off)], p.offset+max(off-p.start, 0))
 		_ = f.Close() // read-only, so Close cannot lose data
-		if n += read; err != nil || n == len(b) {
+		n += read
+		if err != nil || n == len(b) {
 			return n, err
 		}
 	}

@@ -135,11 +135,13 @@ func (r *reader) readRange(p *part, b []byte) (int, error) {
 	}
 	n := 0
 	skipped, err := r.buf.Discard(int(from - r.at))
-	if r.at += int64(skipped); err == nil {
+	r.at += int64(skipped)
+	if err == nil {
 		n, err = r.buf.Read(b[:min(int64(len(b)), to-from)])
 	}
 	r.at += int64(n)
-	if p.ranges[0][0] += int64(n); p.ranges[0][0] == to {
+	p.ranges[0][0] += int64(n)
+	if p.ranges[0][0] == to {
 		p.ranges = p.ranges[1:]
 	}
 	if err == nil {

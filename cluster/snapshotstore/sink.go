@@ -112,7 +112,8 @@ func (k *sink) put(b []byte) {
 			k.err = fmt.Errorf("write snapshot: %w", err)
 		}
 		k.sum = crc32.Update(k.sum, castagnoli, step)
-		if k.unsynced += len(step); k.unsynced >= syncStep && k.err == nil {
+		k.unsynced += len(step)
+		if k.unsynced >= syncStep && k.err == nil {
 			k.err = k.stream.Sync()
 			k.unsynced = 0
 		}

@@ -203,7 +203,8 @@ func (s *Store) lease(id string) {
 // release ends a lease and removes any old snapshots that leases were keeping.
 func (s *Store) release(id string) {
 	s.mu.Lock()
-	if s.leases[id]--; s.leases[id] == 0 {
+	s.leases[id]--
+	if s.leases[id] == 0 {
 		delete(s.leases, id)
 	}
 	s.mu.Unlock()

@@ -28,7 +28,8 @@ func TestConnectionsForwardsToSet(t *testing.T) {
 	if s.Add(a) || !s.Add(b) {
 		t.Error("want only the second Add to close a connection")
 	}
-	if s.Remove(b); s.CloseOldest() {
+	s.Remove(b)
+	if s.CloseOldest() {
 		t.Error("CloseOldest closed a removed connection")
 	}
 }

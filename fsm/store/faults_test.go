@@ -138,7 +138,8 @@ func (r *run) process() error {
 			continue
 		}
 		retry = false
-		if r.next++; r.next%restartAfter == 0 {
+		r.next++
+		if r.next%restartAfter == 0 {
 			break
 		}
 	}

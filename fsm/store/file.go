@@ -179,7 +179,8 @@ func (w *Writer) closeBlock() {
 	little.PutUint64(p[8:], uint64(w.file.Index))
 	w.file.Index = w.file.Length
 	w.file.Length += int64(len(w.block))
-	if sealFrame(w.block, 0); len(w.buf)+len(w.block) <= writeBuffer {
+	sealFrame(w.block, 0)
+	if len(w.buf)+len(w.block) <= writeBuffer {
 		w.buf = append(w.buf, w.block...)
 	} else {
 		w.flush()

@@ -54,7 +54,8 @@ func TestPages(t *testing.T) {
 	gone()
 	part, read := page.Part(16, 300_000), 0
 	page.Guard(part, PageSum(want[16:300_000]), func() {
-		if read++; !bytes.Equal(part, want[16:300_000]) {
+		read++
+		if !bytes.Equal(part, want[16:300_000]) {
 			t.Error("page content differs from the bytes written")
 		}
 	})
@@ -64,7 +65,8 @@ func TestPages(t *testing.T) {
 	runtime.KeepAlive(page)
 	part, page = nil, nil
 	for end := time.Now().Add(time.Minute); p.Bytes() > 0; runtime.Gosched() {
-		if runtime.GC(); time.Now().After(end) {
+		runtime.GC()
+		if time.Now().After(end) {
 			t.Fatal("the unreachable page was not released")
 		}
 	}

@@ -61,7 +61,8 @@ func (e *encoder) field(b []byte, name string, value any, depth int) ([]byte, er
 }
 
 func (e *encoder) value(b []byte, value any, depth int) ([]byte, error) {
-	if e.elements++; e.elements > MaxTableElements {
+	e.elements++
+	if e.elements > MaxTableElements {
 		return b, fmt.Errorf("%w: more than %d elements", ErrTable, MaxTableElements)
 	}
 	switch v := value.(type) {

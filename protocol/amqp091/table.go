@@ -42,7 +42,8 @@ func check(b []byte, named bool, depth int, elements *int) error {
 		return fmt.Errorf("%w: nested more than %d deep", ErrTable, MaxTableDepth)
 	}
 	for len(b) > 0 {
-		if *elements++; *elements > MaxTableElements {
+		*elements++
+		if *elements > MaxTableElements {
 			return fmt.Errorf("%w: more than %d elements", ErrTable, MaxTableElements)
 		}
 		if named {

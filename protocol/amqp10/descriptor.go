@@ -95,7 +95,8 @@ func (d Descriptor) Of(fields ...Value) Value { return d.Describe(List.Of(fields
 // Field returns an element of a described list, or nil if it is omitted.
 func (v Value) Field(index int) Value {
 	for e := range v.Content().Elements() {
-		if index--; index < 0 {
+		index--
+		if index < 0 {
 			return e
 		}
 	}

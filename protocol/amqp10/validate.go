@@ -44,7 +44,8 @@ func (c *validator) values(b []byte, count uint64, depth int) (rest []byte, err 
 	}
 	code, w, b := b[0], width(b[0]), b[1:]
 	if w == 0 && count > 1 {
-		if c.zeroWidth += count; c.zeroWidth > maxZeroWidth {
+		c.zeroWidth += count
+		if c.zeroWidth > maxZeroWidth {
 			return nil, Errorf(DecodeError, "arrays have more than %d elements of zero width", maxZeroWidth)
 		}
 		return b, nil

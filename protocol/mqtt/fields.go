@@ -48,7 +48,8 @@ func (f *fields) byte() byte { return byte(f.uint(1)) }
 func (f *fields) varint(v Version) (n int) {
 	for shift := 0; shift < 28; shift += 7 {
 		b := f.byte()
-		if n |= int(b&0x7f) << shift; b < 0x80 {
+		n |= int(b&0x7f) << shift
+		if b < 0x80 {
 			f.require(b > 0 || shift == 0 || v < V5, MalformedPacket, "a variable byte integer has needless bytes")
 			return n
 		}

@@ -87,7 +87,8 @@ func (r *Reader) decode(p *Packet) (complete bool, err error) {
 	if d.b = d.b[:length]; p.Type == Publish {
 		p.Topic = r.lastTopic
 	}
-	if d.body(p); p.Topic != "" && len(p.Topic) <= topic.MaxBytes {
+	d.body(p)
+	if p.Topic != "" && len(p.Topic) <= topic.MaxBytes {
 		r.lastTopic = p.Topic
 	}
 	r.in.data, r.pending = r.in.data[header+length:], p.Pending
@@ -101,7 +102,8 @@ func payloadOffset(d decoder, p *Packet, length int) (offset int, err error) {
 		return length, nil
 	}
 	arrived := len(d.b)
-	if d.binary(); p.QoS > 0 {
+	d.binary()
+	if p.QoS > 0 {
 		d.take(2)
 	}
 	if d.version == V5 {

@@ -92,7 +92,8 @@ func (r *Reader) fill(n int) error {
 		r.to += got
 		r.err = err
 		if got == 0 && err == nil {
-			if empty++; empty == 100 {
+			empty++
+			if empty == 100 {
 				return io.ErrNoProgress
 			}
 		}

@@ -68,7 +68,8 @@ func (ch *channel) close() {
 		ch.w.ledger.release(c)
 	}
 	ch.held, ch.closing = nil, true
-	if ch.call(&amqp091.ChannelClose{ReplyCode: uint16(amqp091.ReplySuccess)}); !ch.failed {
+	ch.call(&amqp091.ChannelClose{ReplyCode: uint16(amqp091.ReplySuccess)})
+	if !ch.failed {
 		ch.w.ledger.committed(ch.acked)
 		if ch.onClosed != nil {
 			ch.onClosed()
@@ -107,7 +108,8 @@ func (ch *channel) call(m amqp091.Method) event {
 
 // reply waits for the reply to a request that was sent.
 func (ch *channel) reply(request amqp091.MethodID) (e event) {
-	if ch.await(request.String(), func() bool { return len(ch.replies) > 0 }); ch.failed {
+	ch.await(request.String(), func() bool { return len(ch.replies) > 0 })
+	if ch.failed {
 		return event{}
 	}
 	e, ch.replies = ch.replies[0], ch.replies[1:]
@@ -207,7 +209,8 @@ func (ch *channel) handle(e event) {
 // checkDelivery checks a delivery's tag and body, and returns the message's ID.
 func (ch *channel) checkDelivery(tag uint64, body []byte) (id string) {
 	ch.w.count(func(c *Counts) { c.Delivered++ })
-	if ch.lastTag++; tag != ch.lastTag {
+	ch.lastTag++
+	if tag != ch.lastTag {
 		ch.violation("got delivery tag %d, want %d", tag, ch.lastTag)
 	}
 	if id = history.Read(body); id == "" {

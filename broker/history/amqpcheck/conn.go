@@ -303,7 +303,8 @@ func (c *conn) run(life context.Context, scripts []script, mayCrash bool, r *ran
 // probe makes a request that only a verified leader answers, and only for a session that it serves.
 func (c *conn) probe(ch *channel) {
 	sent := time.Now()
-	if ch.call(&amqp091.QueueDeclare{Queue: workQueue, Passive: true}); !ch.failed {
+	ch.call(&amqp091.QueueDeclare{Queue: workQueue, Passive: true})
+	if !ch.failed {
 		c.served(sent)
 	}
 }

@@ -31,7 +31,8 @@ func echo(ch *channel) {
 	ch.w.setUnused(queue, !exclusive)
 	ch.call(&amqp091.QueueDeclare{Queue: queue, Exclusive: exclusive, AutoDelete: !exclusive, Durable: !exclusive})
 	ch.call(&amqp091.BasicQos{PrefetchCount: uint16(1 + ch.rand.IntN(8))})
-	if ch.call(&amqp091.BasicConsume{Queue: queue, ConsumerTag: "own", NoAck: noAck, Exclusive: ch.rand.IntN(2) == 0}); !ch.failed {
+	ch.call(&amqp091.BasicConsume{Queue: queue, ConsumerTag: "own", NoAck: noAck, Exclusive: ch.rand.IntN(2) == 0})
+	if !ch.failed {
 		ch.w.setUnused(queue, false)
 	}
 	catchUp := func(n int) {
@@ -55,7 +56,8 @@ func echo(ch *channel) {
 	catchUp(0)
 	step()
 	ch.awaitConfirms(0)
-	if ch.call(&amqp091.BasicCancel{ConsumerTag: "own"}); exclusive {
+	ch.call(&amqp091.BasicCancel{ConsumerTag: "own"})
+	if exclusive {
 		ch.call(&amqp091.BasicRecover{Requeue: true}) // reveals lost acknowledgements
 		ch.expectCount(ch.call(&amqp091.QueueDelete{Queue: queue}), 0)
 	}
@@ -164,12 +166,14 @@ func (m *model) fetch() {
 	if m.ready = m.ready[1:]; noAck {
 		return
 	}
-	if m.pause(); m.rand.IntN(3) == 0 {
+	m.pause()
+	if m.rand.IntN(3) == 0 {
 		m.expectCount(m.call(&amqp091.QueuePurge{Queue: m.queue}), len(m.ready))
 		m.ready = nil
 	}
 	how := m.pickSettlement()
-	if m.send(how.method(d.tag)); how == requeue {
+	m.send(how.method(d.tag))
+	if how == requeue {
 		m.ready = slices.Insert(m.ready, 0, d.id)
 	}
 }

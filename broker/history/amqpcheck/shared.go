@@ -202,7 +202,8 @@ func forward(ch *channel) {
 			return
 		}
 		ch.held = slices.DeleteFunc(ch.held, func(h *claim) bool { return h == c })
-		if ch.call(&amqp091.TxCommit{}); ch.failed {
+		ch.call(&amqp091.TxCommit{})
+		if ch.failed {
 			return
 		}
 		ch.w.ledger.commit(tx)

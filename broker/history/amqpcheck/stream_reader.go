@@ -150,7 +150,8 @@ func (r *reader) settle(h *reading, how settlement) {
 func (r *reader) settleInTransaction(h *reading, how settlement) {
 	ch, output := r.ch, r.ch.toStreams(outputLabel)
 	ch.send(how.method(h.tag))
-	if ch.publish(output); ch.failed {
+	ch.publish(output)
+	if ch.failed {
 		return
 	}
 	if !ch.draining() && ch.rand.IntN(8) == 0 {
@@ -160,7 +161,8 @@ func (r *reader) settleInTransaction(h *reading, how settlement) {
 	}
 	r.ledger.finishing(r.sub, r.take(h, how), output.entry)
 	r.checkpoint(output.entry)
-	if ch.call(&amqp091.TxCommit{}); !ch.failed {
+	ch.call(&amqp091.TxCommit{})
+	if !ch.failed {
 		r.ledger.confirmed(output.entry)
 		ch.w.count(func(c *Counts) { c.Transactions++ })
 	}

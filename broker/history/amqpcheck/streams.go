@@ -182,7 +182,8 @@ func auditStreams(ch *channel) {
 
 	r := ch.subscribe(&subscription{stream: fullStream, start: start{kind: atFirst}}, auditPrefetch)
 	for seen := false; !seen && !ch.failed; r.settle(r.held[len(r.held)-1], ackAll) {
-		if ch.await("the audit of "+fullStream.name, func() bool { return len(r.held) > 0 }); ch.failed {
+		ch.await("the audit of "+fullStream.name, func() bool { return len(r.held) > 0 })
+		if ch.failed {
 			return
 		}
 		seen = slices.ContainsFunc(r.held, func(h *reading) bool { return h.id == last.id })

@@ -302,7 +302,8 @@ func (w *Workload) ended(c Connection) {
 func (w *Workload) setUnused(queue string, unused bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if delete(w.unused, queue); unused {
+	delete(w.unused, queue)
+	if unused {
 		w.unused[queue] = true
 	}
 }

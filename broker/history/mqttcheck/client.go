@@ -33,7 +33,8 @@ type client struct {
 func (c *client) connect() bool {
 	for c.conn == nil && c.w.running.Err() == nil {
 		c.node = (c.node + 1) % c.w.Nodes
-		if c.attempt(); c.conn == nil {
+		c.attempt()
+		if c.conn == nil {
 			pause(c.w.running, retryDelay)
 		}
 	}
@@ -100,7 +101,8 @@ func (c *client) disconnect(will expectation) {
 // closed handles a close by the broker or the network, with its DISCONNECT or nil.
 func (c *client) closed(p *mqtt.Packet) {
 	n := c.conn
-	if n.close(); c.w.running.Err() != nil {
+	n.close()
+	if c.w.running.Err() != nil {
 		c.detach(optional)
 		return
 	}

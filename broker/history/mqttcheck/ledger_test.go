@@ -31,7 +31,8 @@ func TestLedgerFindsViolations(t *testing.T) {
 		var got string
 		l = newLedger(func(format string, args ...any) { got += fmt.Sprintf(format, args...) })
 		history()
-		if got += l.missing(); !strings.Contains(got, want) || want == "" && got != "" {
+		got += l.missing()
+		if !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -38,7 +38,8 @@ func (m *member) work() {
 	for m.w.consuming.Err() == nil && m.connect() {
 		select {
 		case p := <-m.conn.packets:
-			if m.receive(p); m.conn != nil && m.roams && m.w.producing.Err() == nil && m.rand.IntN(roamEvery) == 0 {
+			m.receive(p)
+			if m.conn != nil && m.roams && m.w.producing.Err() == nil && m.rand.IntN(roamEvery) == 0 {
 				m.roam()
 			}
 		case <-timer.C:
@@ -67,7 +68,8 @@ func (m *member) act() {
 
 // roam leaves a connection with packets in flight.
 func (m *member) roam() {
-	switch m.act(); m.rand.IntN(4) {
+	m.act()
+	switch m.rand.IntN(4) {
 	case 0:
 		m.disconnect(optional) // a fault may lose the packet
 	case 1: // a takeover, after which the broker must close the old connection
@@ -89,7 +91,8 @@ func (m *member) settle() {
 
 // leave disconnects, and ends the session with a clean start.
 func (m *member) leave() {
-	if m.settle(); m.conn != nil {
+	m.settle()
+	if m.conn != nil {
 		m.disconnect(forbidden)
 	}
 	if m.expiry, m.willDelay = 0, 0; m.connect() {

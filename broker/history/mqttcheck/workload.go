@@ -76,7 +76,8 @@ func Start(ctx context.Context, config Config) (*Workload, error) {
 		w.members = append(w.members, m)
 		w.workers.Go(m.join)
 	}
-	if w.workers.Wait(); w.running.Err() != nil {
+	w.workers.Wait()
+	if w.running.Err() != nil {
 		w.Stop()
 		return nil, errors.Join(errors.New("the MQTT clients could not connect and subscribe"), ctx.Err())
 	}

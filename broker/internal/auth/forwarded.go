@@ -39,7 +39,8 @@ func (f *forwardedWaits) enter(ctx context.Context) (_ context.Context, end func
 	if f.waiting == maxForwardedWaits {
 		return context.WithDeadline(ctx, f.filled.Add(forwardedGrace))
 	}
-	if f.waiting++; f.waiting == maxForwardedWaits {
+	f.waiting++
+	if f.waiting == maxForwardedWaits {
 		f.filled = time.Now()
 	}
 	return ctx, func() {

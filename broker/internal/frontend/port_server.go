@@ -46,7 +46,8 @@ func (s *PortServer) Serve(l net.Listener) {
 		if s.acceptor.Track(socket, func() {}) {
 			go s.serve(socket)
 		}
-		if accepted++; accepted%batch == 0 {
+		accepted++
+		if accepted%batch == 0 {
 			time.Sleep(time.Millisecond)
 		}
 	})

@@ -89,7 +89,8 @@ type link struct {
 func linksAfter(before map[string]link, s Survey, took time.Duration) map[string]link {
 	links := map[string]link{}
 	for server, l := range before {
-		if l.silence += took; l.silence < maxSilence {
+		l.silence += took
+		if l.silence < maxSilence {
 			links[server] = l
 		}
 	}

@@ -172,7 +172,8 @@ func TestUnknownNameFails(t *testing.T) {
 			for range 3 {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				_, err := w.Dial(ctx, "n1:7")
-				if cancel(); err == nil || !strings.Contains(err.Error(), want) {
+				cancel()
+				if err == nil || !strings.Contains(err.Error(), want) {
 					t.Errorf("got %v, want %q", err, want)
 				}
 			}

@@ -51,7 +51,8 @@ func (l *leaderLog) StoreLogs(logs []*raft.Log) error {
 	}
 	size := 0
 	for _, log := range logs {
-		if size += len(log.Data); log.Type != raft.LogCommand || size > maxUnsynced {
+		size += len(log.Data)
+		if log.Type != raft.LogCommand || size > maxUnsynced {
 			return l.LogStore.StoreLogs(logs)
 		}
 	}

@@ -26,10 +26,12 @@ func TestBumpedBootCounterDoesNotMakePeerStale(t *testing.T) {
 	s := newTestStreams(t)
 	m, boot := peer.Member{NodeID: "n2", Server: "n2@1", Boots: 5}, [16]byte{1}
 	s.recordHandshake(m, boot, 5)
-	if s.recordHandshake(m, boot, 6); s.IsStale("n2@1") {
+	s.recordHandshake(m, boot, 6)
+	if s.IsStale("n2@1") {
 		t.Error("the peer is stale, want it trusted")
 	}
-	if s.recordHandshake(m, [16]byte{2}, 6); !s.IsStale("n2@1") {
+	s.recordHandshake(m, [16]byte{2}, 6)
+	if !s.IsStale("n2@1") {
 		t.Error("a different process with a lower boot counter is not stale")
 	}
 }

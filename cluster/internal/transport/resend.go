@@ -36,7 +36,8 @@ func (t *Transport) trimAppend(r *raft.AppendEntriesRequest) {
 	}
 	cachedLast := t.opt.Raft().LastIndex()
 	missing := first == 0 && cachedLast > applied
-	if t.opt.Log.SetMissingTail(missing); missing {
+	t.opt.Log.SetMissingTail(missing)
+	if missing {
 		t.streams.opt.Logger.Warn("log entries are missing; the leader will resend them",
 			"after", applied, "up_to", cachedLast)
 	}

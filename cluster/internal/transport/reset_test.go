@@ -52,7 +52,8 @@ func TestRPCIsRetriedAfterConnectionReset(t *testing.T) {
 				for running := true; running; {
 					select {
 					case rpc := <-receiver.incoming:
-						if received++; received == 1 {
+						received++
+						if received == 1 {
 							to.resetConnections()
 						}
 						rpc.Respond(struct{}{}, nil)

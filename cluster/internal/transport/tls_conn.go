@@ -65,7 +65,8 @@ func (c *tlsConn) Write(b []byte) (total int, err error) {
 		if flushErr := c.socket.flush(); flushErr != nil {
 			return total, flushErr
 		}
-		if total += n; err != nil {
+		total += n
+		if err != nil {
 			return total, err
 		}
 	}

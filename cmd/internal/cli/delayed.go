@@ -80,7 +80,8 @@ func (d delayedMessages) each(ctx context.Context, f *filter, offset, limit uint
 	for next, shown := uint64(1), uint64(0); next != 0 && (limit == 0 || shown < limit); {
 		query.Set("from", fmt.Sprint(next))
 		query.Set("offset", fmt.Sprint(offset))
-		if query.Set("limit", fmt.Sprint(pageSize)); limit > 0 {
+		query.Set("limit", fmt.Sprint(pageSize))
+		if limit > 0 {
 			query.Set("limit", fmt.Sprint(min(limit-shown, pageSize)))
 		}
 		var page struct {

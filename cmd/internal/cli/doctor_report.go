@@ -164,7 +164,8 @@ func (p reportPart) read(ctx context.Context, node nodeClient) ([]byte, error) {
 // their absence is just a warning.
 func (b *bugReport) write(path string, notices io.Writer) error {
 	incomplete := len(b.missing)
-	if slices.Sort(b.missing); len(b.settings) == 0 {
+	slices.Sort(b.missing)
+	if len(b.settings) == 0 {
 		b.lacks("settings.txt", errors.New("none were given; pass the node's flags, variables or --config"))
 	} else {
 		b.files["settings.txt"] = []byte(strings.Join(b.settings, "\n") + "\n")

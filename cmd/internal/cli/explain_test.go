@@ -22,7 +22,8 @@ keys: 3, and about 7 messages whose key is not known yet; only users who may rea
 		var k fairKeys
 		var out strings.Builder
 		must(t, json.Unmarshal([]byte(keys), &k))
-		if must(t, k.print(&out)); out.String() != want {
+		must(t, k.print(&out))
+		if out.String() != want {
 			t.Errorf("got:%s\nwant:%s", &out, want)
 		}
 	}
@@ -37,7 +38,8 @@ func TestExplanationGivesTheAge(t *testing.T) {
 		var q queueExplanation
 		var out strings.Builder
 		must(t, json.Unmarshal([]byte(queue), &q))
-		if must(t, q.printSummary(&out, "q")); !strings.HasSuffix(out.String(), want) {
+		must(t, q.printSummary(&out, "q"))
+		if !strings.HasSuffix(out.String(), want) {
 			t.Errorf("%s: got %q, want the ending %q", queue, &out, want)
 		}
 	}

@@ -25,7 +25,8 @@ func nodeWithQueue(t *testing.T) *process {
 func expectOutput(t *testing.T, line string, status int, want string) string {
 	t.Helper()
 	out, failure, got := try("", strings.Split(line, " ")...)
-	if out += failure; got != status || !strings.Contains(out, want) {
+	out += failure
+	if got != status || !strings.Contains(out, want) {
 		t.Errorf("%q: status %d, %q; want %d with %q", line, got, out, status, want)
 	}
 	return out

@@ -127,7 +127,8 @@ func (m *rabbitMember) expectMembers(members ...*rabbitMember) {
 			Running []string `json:"running_nodes"`
 		}
 		proctest.Must(m.t, json.Unmarshal([]byte(m.await("cluster_status --formatter json", 0, "")), &status))
-		if slices.Sort(status.All); !slices.Equal(status.All, want) || len(status.Running) != len(want) {
+		slices.Sort(status.All)
+		if !slices.Equal(status.All, want) || len(status.Running) != len(want) {
 			return fmt.Errorf("%s has the members %+v, want %v", m.name, status, want)
 		}
 		return nil

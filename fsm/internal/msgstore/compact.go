@@ -62,7 +62,8 @@ func byLive(a, b candidate) int {
 func selectFitting(space int64, candidates []candidate) (numbers []uint32) {
 	slices.SortFunc(candidates, byLive)
 	for _, c := range candidates {
-		if space -= c.live; space < 0 {
+		space -= c.live
+		if space < 0 {
 			break
 		}
 		numbers = append(numbers, c.number)
@@ -174,7 +175,8 @@ func (f *Files) replaceFiles(jobs []*copyJob, updates *queueUpdates) {
 func (f *Files) moveRecords(number uint64, moves []location, updates *queueUpdates) {
 	n := 0
 	for part := range slices.Chunk(moves, chunkSlots) {
-		if n++; n%pageOutInterval == 0 && f.pager.exceedsHeap(len(moves)) {
+		n++
+		if n%pageOutInterval == 0 && f.pager.exceedsHeap(len(moves)) {
 			f.pager.pageOutQueue(number, updates.now)
 		}
 		updates.add(number, len(part), func(m *Queue) {

@@ -100,7 +100,8 @@ func (q *Queue) ListOnDisk(from uint64, count int) (out []Message, next uint64, 
 	bytes := 0
 	q.eachStored(from, func(c *chunk, i int) bool {
 		sequence, s := c.first()+uint64(i), &cache.slots(c)[i]
-		if count--; count < 0 || bytes >= streamBufferBytes {
+		count--
+		if count < 0 || bytes >= streamBufferBytes {
 			next = sequence
 			return false
 		}

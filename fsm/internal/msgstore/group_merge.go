@@ -89,7 +89,8 @@ type merger struct {
 
 // advance moves to the next message, and reports whether there is one.
 func (m *merger) advance(c *mergeCursor) bool {
-	if c.next++; c.next < len(c.ahead) {
+	c.next++
+	if c.next < len(c.ahead) {
 		return true
 	}
 	queue := m.Views[c.view].number

@@ -73,7 +73,8 @@ func (w *groupWriter) add(first *mergedMessage, _ int, copies []byte) error {
 	before := len(w.heads)
 	w.heads = appendGroupHead(w.heads, copies)
 	w.firsts, w.contents, w.ends = append(w.firsts, *first), append(w.contents, msg), append(w.ends, len(w.heads))
-	if w.batched += int64(len(w.heads)-before) + int64(first.slot.length); w.batched >= groupBatchBytes {
+	w.batched += int64(len(w.heads)-before) + int64(first.slot.length)
+	if w.batched >= groupBatchBytes {
 		return w.flush()
 	}
 	return nil
@@ -135,7 +136,8 @@ func (r *Restored) receiveMessages(in *bufio.Reader, queues []store.Queue) error
 		if err != nil {
 			return fmt.Errorf("%w: %w", &store.Damage{File: streamName, What: "cannot read a shared message"}, err)
 		}
-		if unwritten += memory; r.Files != nil && (unwritten >= groupFlushBytes || !groups.More()) {
+		unwritten += memory
+		if r.Files != nil && (unwritten >= groupFlushBytes || !groups.More()) {
 			if unwritten, err = 0, r.flush(queues); err != nil {
 				return fmt.Errorf("write message files: %w", err)
 			}

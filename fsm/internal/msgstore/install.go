@@ -18,7 +18,8 @@ const updateWeight = 3
 // add schedules a change that touches the given number of messages.
 func (u *queueUpdates) add(number uint64, messages int, change func(*Queue)) {
 	u.numbers, u.changes = append(u.numbers, number), append(u.changes, change)
-	if u.weight += messages + updateWeight; u.weight >= chunkSlots {
+	u.weight += messages + updateWeight
+	if u.weight >= chunkSlots {
 		u.flush()
 	}
 }

@@ -222,7 +222,8 @@ func collectBefore(bytes int64) {
 		return
 	}
 	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
-	if metrics.Read(heap); int64(heap[0].Value.Uint64())+bytes > limit/2 {
+	metrics.Read(heap)
+	if int64(heap[0].Value.Uint64())+bytes > limit/2 {
 		runtime.GC()
 	}
 }

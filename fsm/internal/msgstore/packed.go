@@ -109,7 +109,8 @@ func (c *chunk) read(slots []slot, wanted slotSet) {
 			}
 			hash, differs := b[:8], b[8]
 			b = b[9:]
-			if offset += size; differs != 0 {
+			offset += size
+			if differs != 0 {
 				s.offset = offset
 				b = s.readFields(differs, b)
 				offset, size = s.offset, uint64(s.length-s.omitted())

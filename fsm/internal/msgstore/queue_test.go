@@ -248,7 +248,8 @@ func TestQueueMatchesModel(t *testing.T) {
 						copied = &Content{Hash: model.hashes[s], Body: make([]byte, model.bytes[s])}
 					}
 					q.setLocation(p, copied)
-					if p.offset += int64(p.length); s%91 == 0 {
+					p.offset += int64(p.length)
+					if s%91 == 0 {
 						p.offset += 7
 					}
 				}

@@ -29,7 +29,8 @@ func (q *Queue) RemoveRuns(runs []Run) uint64 {
 	threshold := max(bulkMinSequences, bulkMinPerChunk*uint64(len(q.chunks)))
 	var width, removed uint64
 	for _, r := range runs {
-		if width += min(r.To-r.From, threshold) + 1; width >= threshold {
+		width += min(r.To-r.From, threshold) + 1
+		if width >= threshold {
 			return q.removeMany(runs, false)
 		}
 	}

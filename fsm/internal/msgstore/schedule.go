@@ -229,7 +229,8 @@ func (q *Queue) ListDue(now int64, count, bytes int, without map[uint64]bool) (o
 		where, position, _ := q.at(sequence)
 		c := q.chunks[where]
 		s := cache.slot(c, position)
-		if bytes -= s.listedBytes(); bytes < 0 && len(out) > 0 {
+		bytes -= s.listedBytes()
+		if bytes < 0 && len(out) > 0 {
 			break
 		}
 		msg := q.message(c, position, s)

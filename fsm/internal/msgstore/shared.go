@@ -80,7 +80,8 @@ func writeSections[J any](f *Files, jobs []*J, write func(*J, *store.Writer) err
 				w.Abandon()
 				return err
 			}
-			if n++; n%sectionsPerYield == 0 {
+			n++
+			if n%sectionsPerYield == 0 {
 				runtime.Gosched()
 			}
 		}

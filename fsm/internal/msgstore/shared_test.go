@@ -53,7 +53,8 @@ func newSharingNode(t *testing.T) *sharingNode {
 }
 
 func (n *sharingNode) must(err error) {
-	if n.Helper(); err != nil {
+	n.Helper()
+	if err != nil {
 		n.Fatal(err)
 	}
 }
@@ -115,7 +116,8 @@ func (n *sharingNode) expectFiles(b *backlog, own, shared int) (size int64) {
 		for _, name := range names {
 			info, err := n.disk.Stat(path.Join(b.files.dir.Name(), shard, name))
 			n.must(err)
-			if size += info.Size(); shard == "shared" {
+			size += info.Size()
+			if shard == "shared" {
 				got[1]++
 			} else {
 				got[0]++
@@ -231,7 +233,8 @@ func TestMostlyDeadSharedFileIsCompactedWhenThereIsSpace(t *testing.T) {
 	n.persist()
 	full := n.expectFiles(n.backlog, 0, 1)
 	n.change(90, func(b *backlog, q uint64) {
-		if b.queues[q].Remove(1); q%2 == 0 {
+		b.queues[q].Remove(1)
+		if q%2 == 0 {
 			delete(b.queues, q)
 		}
 	})

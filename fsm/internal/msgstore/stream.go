@@ -57,7 +57,8 @@ func (q *Queue) CountFitting(from uint64, count, bytes int) (n int) {
 	var cache SlotCache
 	q.eachStored(from, func(c *chunk, position int) bool {
 		s := &cache.slots(c)[position]
-		if bytes -= int(s.length - s.body); bytes < 0 && n > 0 {
+		bytes -= int(s.length - s.body)
+		if bytes < 0 && n > 0 {
 			return false
 		}
 		n++

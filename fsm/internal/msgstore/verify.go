@@ -47,7 +47,8 @@ func (q *Queue) VerifyMemory() error {
 			cached++
 			actual.Contents += s.size()
 			if s.file == 0 {
-				if actual.Unwritten += s.size(); s.body > largeBody {
+				actual.Unwritten += s.size()
+				if s.body > largeBody {
 					actual.Large += s.size()
 				}
 			}
@@ -58,7 +59,8 @@ func (q *Queue) VerifyMemory() error {
 	}
 	var live Amount
 	var census Census
-	if q.Measure([]Run{{From: 1, To: q.last}}, &live, &census); census != q.census {
+	q.Measure([]Run{{From: 1, To: q.last}}, &live, &census)
+	if census != q.census {
 		return fmt.Errorf("queue tracks the census %+v, but has %+v", q.census, census)
 	}
 	if tracked := q.MemoryUsage(); tracked != actual {

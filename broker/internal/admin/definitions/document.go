@@ -86,7 +86,8 @@ func (d *Document) add(root value, room *int) (cause string) {
 	d.roots = append(d.roots, root)
 	keys := 0
 	for key, list := range root.members() {
-		if keys++; keys > maxKeys {
+		keys++
+		if keys > maxKeys {
 			return fmt.Sprintf("the top object has more than %d keys; it is not a definitions file", maxKeys)
 		}
 		at := slices.IndexFunc(sections, func(s section) bool { return s.name == key })
@@ -99,7 +100,8 @@ func (d *Document) add(root value, room *int) (cause string) {
 		}
 		s, index := sections[at], 0
 		for v := range list.children {
-			if *room--; *room < 0 {
+			*room--
+			if *room < 0 {
 				return fmt.Sprintf("there are more than %d entries; import them in parts", maxEntries)
 			}
 			d.entries[s] = append(d.entries[s], item{v, index})

@@ -21,7 +21,8 @@ func ReadFiles(path string) (files []File, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if room -= int64(len(data)); room < 0 {
+		room -= int64(len(data))
+		if room < 0 {
 			return nil, fmt.Errorf("%s: definitions may have at most %d MiB", path, MaxBytes>>20)
 		}
 		files = append(files, File{name, data})

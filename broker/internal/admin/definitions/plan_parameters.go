@@ -51,7 +51,8 @@ func (p *planner) planParameter(e *entry) (done bool) {
 		e.fail("component must not be empty")
 	case component == parameter.VhostLimits:
 		unlimited := len(maps.Collect(p.draft.VhostLimits(vhost).All)) == 0
-		if p.limitVhost(e, e.vhost, e.limits(e.child("value"))); e.outcome == updated && unlimited {
+		p.limitVhost(e, e.vhost, e.limits(e.child("value")))
+		if e.outcome == updated && unlimited {
 			e.outcome = created
 		}
 	case component == parameter.OperatorPolicy, component == "policy":

@@ -38,7 +38,8 @@ func TestRankingKeepsTheLargestQueuesWithoutFlapping(t *testing.T) {
 		for _, q := range chosen {
 			got = append(got, q.Number)
 		}
-		if slices.Sort(got); !slices.Equal(got, step.want) || omitted != len(queues)-2 {
+		slices.Sort(got)
+		if !slices.Equal(got, step.want) || omitted != len(queues)-2 {
 			t.Errorf("%s: got %v and %d omitted, want %v", step.why, got, omitted, step.want)
 		}
 	}

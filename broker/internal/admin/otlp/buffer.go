@@ -55,7 +55,8 @@ func (b *buffer) add(s *broker.Span) (dropped int) {
 func (b *buffer) take() (batch []*broker.Span) {
 	for room := maxBatchBytes; b.bytes > 0; {
 		for _, l := range b.vhosts {
-			if room -= size(l.spans[0]); room < 0 {
+			room -= size(l.spans[0])
+			if room < 0 {
 				return batch
 			}
 			batch = append(batch, b.pop(l))

@@ -138,7 +138,8 @@ func TestOutagesAreRetried(t *testing.T) {
 			var requests atomic.Int32
 			began := time.Now()
 			e, stop := start(t, func(*http.Request) (*http.Response, error) {
-				if requests.Add(1); time.Since(began) < 11*time.Second {
+				requests.Add(1)
+				if time.Since(began) < 11*time.Second {
 					return respond(text)
 				}
 				return respond("200\n\n")
@@ -166,7 +167,8 @@ func TestHungCollectorDelaysNeitherExportNorShutdown(t *testing.T) {
 			e.Export(broker.Span{})
 		}
 		expect(t, e, 0, 7, "buffer was full")
-		if stop(); time.Since(began) != flushTimeout {
+		stop()
+		if time.Since(began) != flushTimeout {
 			t.Errorf("stopped after %v", time.Since(began))
 		}
 	})
@@ -190,7 +192,8 @@ func TestShutdownFlushesValidBatchesOfLimitedSize(t *testing.T) {
 				Outcome: "\xff", Failed: true, DeliveryCount: math.MaxUint32})
 			e.Export(broker.Span{Vhost: "/"})
 		}
-		if stop(); received != 1000 {
+		stop()
+		if received != 1000 {
 			t.Errorf("received %d spans", received)
 		}
 		expect(t, e, 1000, 0, "")

@@ -225,7 +225,8 @@ func (c *Client) ask(ctx, waiting context.Context, requests func(lookup) error) 
 			continue
 		}
 		err := c.askServer(ctx, i, requests)
-		if <-p.busy; isFinal(err) || ctx.Err() != nil {
+		<-p.busy
+		if isFinal(err) || ctx.Err() != nil {
 			return err
 		}
 		tried[i], failures = true, append(failures, fmt.Sprintf("%s: %v", p.url, err))

@@ -36,7 +36,8 @@ func parsePattern(text string, variables claims) (_ pattern, ok bool) {
 					return nil, false
 				}
 			}
-			if size += len(literal) + len(value); size > maxPatternBytes {
+			size += len(literal) + len(value)
+			if size > maxPatternBytes {
 				return nil, false
 			}
 			s[len(s)-1] += literal + value

@@ -131,7 +131,8 @@ func (h *Hasher) joinLocked(attempt digest) *check {
 func (h *Hasher) leave(attempt digest, c *check) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if c.callers--; c.callers == 0 {
+	c.callers--
+	if c.callers == 0 {
 		delete(h.checks, attempt)
 	}
 }

@@ -251,7 +251,8 @@ func TestCacheIsBounded(t *testing.T) {
 	var key digest
 	for i := range maxRemembered + 10 {
 		copy(key[:], strconv.Itoa(i))
-		if c.put(key, i); c[key] != i {
+		c.put(key, i)
+		if c[key] != i {
 			t.Fatalf("entry %d was not stored", i)
 		}
 	}

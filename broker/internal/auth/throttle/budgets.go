@@ -52,7 +52,8 @@ func (b budgets) evict() {
 		if seen == 0 || full < earliest {
 			victim, earliest = key, full
 		}
-		if seen++; seen == evictionSample {
+		seen++
+		if seen == evictionSample {
 			break
 		}
 	}

@@ -113,7 +113,8 @@ func (c *cache) victim(now time.Duration) (victim string) {
 		if e.owner.entries > most {
 			victim, most = k, e.owner.entries
 		}
-		if seen++; seen == evictionSample {
+		seen++
+		if seen == evictionSample {
 			break
 		}
 	}

@@ -108,7 +108,8 @@ func shorten(name string, bytes int) string {
 func (l *link) Attach(ctx context.Context, c shovel.Control, u spec.URI) (*shovel.Attachment, error) {
 	at := site{c.Cluster(), u.Vhost}
 	l.site.Store(&at)
-	if l.warning.Store(nil); at == (site{l.cluster, l.Parameter.Vhost.Name}) && l.local == l.remote {
+	l.warning.Store(nil)
+	if at == (site{l.cluster, l.Parameter.Vhost.Name}) && l.local == l.remote {
 		l.warning.Store(new("the upstream has this cluster's name and vhost; correct its uri, or rename a cluster"))
 	}
 	if l.kind == queueKind {

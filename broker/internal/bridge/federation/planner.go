@@ -141,7 +141,10 @@ func (p *Planner) markRemoved(v fsm.VhostInfo, before, next plan) {
 	for _, l := range removed {
 		if !certain {
 			p.reportLeftover(l, "the link may be needed again")
-		} else if l.removed.Store(new(remaining[l.anyUpstream()])); !l.attached.Load() {
+			continue
+		}
+		l.removed.Store(new(remaining[l.anyUpstream()]))
+		if !l.attached.Load() {
 			p.reportLeftover(l, "the link is not connected")
 		}
 	}

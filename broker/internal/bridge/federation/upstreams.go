@@ -79,7 +79,8 @@ func (r *resolver) members(s selector) (members []spec.Member, err error) {
 		return nil, nil
 	}
 	pattern, err := fsm.CompilePattern(expression)
-	if r.spend(compileSteps * len(expression)); err != nil {
+	r.spend(compileSteps * len(expression))
+	if err != nil {
 		r.spend(maxSteps / 32) // it may have been found too large only by compiling it
 		return nil, err
 	}

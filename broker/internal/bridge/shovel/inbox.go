@@ -207,7 +207,8 @@ func (in *inbox) reserve(size int) (reserved bool, retry <-chan struct{}) {
 		return false, in.memory.changed()
 	}
 	fits := in.fits(size)
-	if in.progress.starved.Store(!fits && in.bytes == 0); !fits {
+	in.progress.starved.Store(!fits && in.bytes == 0)
+	if !fits {
 		return false, in.memory.changed()
 	}
 	in.charge(size)
@@ -405,7 +406,8 @@ func (in *inbox) load(batch []*message) (_ []*message, err error) {
 // A message with a stored body fits only alone.
 func prefixLength(list []*message, bytes int) int {
 	for i, m := range list {
-		if bytes -= m.size; bytes < 0 || m.stored != nil {
+		bytes -= m.size
+		if bytes < 0 || m.stored != nil {
 			return max(i, 1)
 		}
 	}

@@ -181,7 +181,8 @@ func (s *remoteSource) consume(ctx context.Context, queue string, prefetch int, 
 // RabbitMQ tracks a quorum queue's deliveries by tag, and 3.8 strands or loses those of a reused one.
 func (s *remoteSource) nextTag() string {
 	tag := s.from.ConsumerTag
-	if s.consumers++; tag == "" || s.consumers == 1 {
+	s.consumers++
+	if tag == "" || s.consumers == 1 {
 		return tag
 	}
 	suffix := fmt.Sprintf(".%d", s.consumers)

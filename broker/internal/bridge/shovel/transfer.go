@@ -230,7 +230,8 @@ func (t *transfer) forward(batch []*message) error {
 		bytes := 0
 		batch = slices.DeleteFunc(batch, func(m *message) bool {
 			if m.confirmed {
-				if bytes += m.size; !early {
+				bytes += m.size
+				if !early {
 					t.withheld = append(t.withheld, m.tag)
 				}
 			}

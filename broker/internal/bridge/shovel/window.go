@@ -25,7 +25,8 @@ type arrivals struct {
 }
 
 func (a *arrivals) record(m *message, prefetch int) {
-	if a.count++; a.count == 1 {
+	a.count++
+	if a.count == 1 {
 		a.first = m.deliveries
 	}
 	a.meanSize += (m.size - a.meanSize) / min(a.count, sizeSamples)
@@ -80,7 +81,8 @@ func (r *returns) check(a arrivals, failure error) error {
 	if failure == nil || a.count == 0 || isFatal(failure) || errors.Is(failure, errStartOver) {
 		return failure
 	}
-	if r.rises++; a.first <= r.last {
+	r.rises++
+	if a.first <= r.last {
 		r.rises = 0
 	}
 	if r.last = a.first; r.rises < maxReturns {

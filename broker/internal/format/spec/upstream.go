@@ -131,7 +131,8 @@ func ParseSet(value string) (members []Member, err error) {
 		}
 		f.prefix = fmt.Sprintf("entry %d: ", n+1)
 		m := Member{f.name("upstream"), maps.Clone(f.values)}
-		if f.linkSettings(LinkSettings{}); m.Upstream == "" {
+		f.linkSettings(LinkSettings{})
+		if m.Upstream == "" {
 			f.fail("upstream is missing")
 		}
 		if err := cmp.Or(f.unknown(), f.err); err != nil {

@@ -144,7 +144,8 @@ func filterValues(v amqp091.Value) (values []string, err error) {
 		if !ok {
 			return nil, wrongType(FilterName, "a string or an array of strings", e)
 		}
-		if size += len(text); size > maxFilterBytes || len(values) == maxFilterValues {
+		size += len(text)
+		if size > maxFilterBytes || len(values) == maxFilterValues {
 			return nil, &Error{FilterName, fmt.Sprintf("expected at most %d values of %d bytes in total",
 				maxFilterValues, maxFilterBytes)}
 		}

@@ -121,7 +121,8 @@ func TestExpressionIsCopiedAndChangesTheFingerprint(t *testing.T) {
 	arguments := encode(t, amqp091.Map{ExpressionName: []byte(emptyList)})
 	o, err := Parse(arguments)
 	name := Find(arguments)
-	if clear(arguments); err != nil || name != ExpressionName || string(o.Filter.Expression) != emptyList {
+	clear(arguments)
+	if err != nil || name != ExpressionName || string(o.Filter.Expression) != emptyList {
 		t.Fatalf("got %+v, %v and the name %q", o, err, name)
 	}
 	const released = 0xcbf29ce484222325 // the fingerprint of no filter

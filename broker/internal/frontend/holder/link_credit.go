@@ -97,7 +97,8 @@ func SetLimit(ch *Channel, tag string, limit uint64) {
 	if l == nil {
 		return
 	}
-	if l.abandonWait(); limit == l.limit {
+	l.abandonWait()
+	if limit == l.limit {
 		return
 	}
 	switch l.limit = limit; {
@@ -203,7 +204,8 @@ func (s *Session) limitApplied(token uint64) {
 
 // limitsConfirmed handles the event link.LimitsConfirmed. The caller holds mu.
 func (s *Session) limitsConfirmed() {
-	if s.limits.unconfirmed -= maxUnconfirmedLimits / 2; s.hasDueLimit() {
+	s.limits.unconfirmed -= maxUnconfirmedLimits / 2
+	if s.hasDueLimit() {
 		s.holder.outbox.flushLater(s)
 	}
 }

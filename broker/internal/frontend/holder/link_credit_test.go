@@ -37,7 +37,8 @@ func TestLimitsAreCoalescedAndBounded(t *testing.T) {
 		ch.pushSettlement(fsm.Acknowledge, false, delivery{})
 		SetLimit(ch, "c", limit)
 	}
-	if s.flush(); leader.limits != 1 || leader.settlements != 1 || leader.limit != limit {
+	s.flush()
+	if leader.limits != 1 || leader.settlements != 1 || leader.limit != limit {
 		t.Fatalf("after interleaved acknowledgements: %+v", leader)
 	}
 	raise := func() { limit++; SetLimit(ch, "c", limit); s.flush() }
@@ -52,12 +53,14 @@ func TestLimitsAreCoalescedAndBounded(t *testing.T) {
 	}
 	SetLimit(ch, "c", 0)
 	ch.pushSettlement(fsm.Return, false, delivery{})
-	if s.flush(); leader.settlements != 2 || leader.limitAtSettlement != 0 {
+	s.flush()
+	if leader.settlements != 2 || leader.limitAtSettlement != 0 {
 		t.Fatalf("the lowered limit did not precede the requeue: %+v", leader)
 	}
 	raise()
 	s.limitsConfirmed()
-	if s.flush(); leader.limit != limit {
+	s.flush()
+	if leader.limit != limit {
 		t.Errorf("after a confirmation the leader has limit %d, want %d", leader.limit, limit)
 	}
 }

@@ -197,7 +197,8 @@ func (s *Session) noteApplied(upto uint64) {
 			closed = true
 		}
 	}
-	if s.dropAnswered(); closed {
+	s.dropAnswered()
+	if closed {
 		s.endLocked("")
 	}
 }
@@ -209,7 +210,8 @@ func (s *Session) dropAnswered() {
 	for number := s.log.head; number < s.sent && !s.over && s.log.at(number).answered; number++ {
 		n++
 	}
-	if s.log.pop(n); n > 0 && s.changed != nil {
+	s.log.pop(n)
+	if n > 0 && s.changed != nil {
 		close(s.changed)
 		s.changed = nil
 	}

@@ -112,7 +112,8 @@ func (ch *Channel) pushPublish(p link.Publication, token uint64, done broker.Com
 	op := s.push(publishOp, ch)
 	op.publication, op.token, op.done = p, token, done
 	size := publicationSize(&p)
-	if s.bytes += size; op.isReply() {
+	s.bytes += size
+	if op.isReply() {
 		s.unansweredReplies++
 	}
 	s.holder.inFlight.Add(int64(size))
@@ -135,8 +136,10 @@ func (s *Session) completePublish(number uint64, o link.Outcome) {
 		return
 	}
 	size := publicationSize(&op.publication)
-	if s.bytes -= size; op.isReply() {
-		if s.unansweredReplies--; s.closing {
+	s.bytes -= size
+	if op.isReply() {
+		s.unansweredReplies--
+		if s.closing {
 			s.holder.outbox.flushLater(s)
 		}
 	}

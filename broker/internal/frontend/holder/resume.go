@@ -36,7 +36,8 @@ func (h *Holder) report(u, served *uplink) {
 	report := &link.Report{Sessions: make([]link.SessionState, 0, len(sessions))}
 	for _, s := range sessions {
 		s.mu.Lock()
-		if s.moveTo(u); !s.over && s.isOpen() {
+		s.moveTo(u)
+		if !s.over && s.isOpen() {
 			report.Sessions = append(report.Sessions, s.state(pausedAt))
 		}
 		s.mu.Unlock()

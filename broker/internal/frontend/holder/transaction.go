@@ -17,7 +17,8 @@ func (ch *Channel) Take(tag uint64, multiple bool) (ranges []broker.Range, err e
 	defer s.flush()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.awaitShorterLog(); ch.taken == nil {
+	s.awaitShorterLog()
+	if ch.taken == nil {
 		ch.taken = map[uint64]delivery{}
 	}
 	err = ch.take(tag, multiple, func(d delivery) {

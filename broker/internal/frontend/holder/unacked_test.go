@@ -72,7 +72,8 @@ func TestUnackedBehavesLikeAMap(t *testing.T) {
 				for d := range u.all() {
 					got = append(got, d.tag)
 				}
-				if slices.Sort(got); !slices.Equal(got, slices.Sorted(maps.Keys(held))) {
+				slices.Sort(got)
+				if !slices.Equal(got, slices.Sorted(maps.Keys(held))) {
 					t.Fatalf("holds %v, want %v", got, held)
 				}
 				if len(u.list) > 2*len(held)+minRemoved {
@@ -88,7 +89,8 @@ func BenchmarkUnacked(b *testing.B) {
 	const prefetch = 500
 	var u unacked
 	for tag := uint64(1); b.Loop(); tag++ {
-		if u.add(delivery{tag: tag}); tag > prefetch {
+		u.add(delivery{tag: tag})
+		if tag > prefetch {
 			u.take(tag - prefetch)
 		}
 	}

@@ -82,7 +82,8 @@ func (c *cluster) drain(queue string) string {
 	var bodies []string
 	for ch := c.amqp(); ; {
 		m, found, err := ch.Get(queue, true)
-		if c.ok(err); !found {
+		c.ok(err)
+		if !found {
 			return strings.Join(bodies, " ")
 		}
 		bodies = append(bodies, string(m.Body))

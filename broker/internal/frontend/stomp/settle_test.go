@@ -139,7 +139,8 @@ func TestLeaderKillsLoseNoMessageWithAReceipt(t *testing.T) {
 						k.send("SEND >q receipt:" + m + "|" + m)
 					}
 				}
-				if pass(time.Millisecond); i == killAt {
+				pass(time.Millisecond)
+				if i == killAt {
 					leader.Kill()
 				}
 			}

@@ -210,7 +210,8 @@ func BenchmarkLink(b *testing.B) {
 			leader, holder := linked(b, func(...any) { inFlight.Done() })
 			for i := range b.N {
 				inFlight.Add(1)
-				if c.send(leader, holder); i%window == window-1 || i == b.N-1 {
+				c.send(leader, holder)
+				if i%window == window-1 || i == b.N-1 {
 					inFlight.Wait()
 				}
 			}

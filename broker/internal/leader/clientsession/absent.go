@@ -99,7 +99,8 @@ func (a *Absent) Returned(sources []fsm.Source) {
 	a.mu.Lock()
 	for _, s := range sources {
 		q := a.held[s.Queue]
-		if q.absent--; q.absent == 0 {
+		q.absent--
+		if q.absent == 0 {
 			delete(a.held, s.Queue)
 			complete = append(complete, q.dispatcher)
 		}

@@ -380,7 +380,8 @@ func TestSettlingAMissingMessageReleasesCredit(t *testing.T) {
 			for i, kind := range []fsm.SettleKind{fsm.Acknowledge, fsm.Reject, fsm.Return} {
 				a.settle(kind, c, uint64(i+1))
 			}
-			if a.want(sink); c.unacked != 0 || sink.deleted != deleted {
+			a.want(sink)
+			if c.unacked != 0 || sink.deleted != deleted {
 				t.Errorf("deleted %v: got %d used credits and deleted = %v", deleted, c.unacked, sink.deleted)
 			}
 		})

@@ -208,7 +208,8 @@ func TestJoinErrors(t *testing.T) {
 		if _, err := f.join(w, &Consumer{}); !errors.Is(err, ErrClosed) {
 			t.Errorf("after Close: got %v, want ErrClosed", err)
 		}
-		if synctest.Wait(); !sink.deleted || f.env.Consumers.Load() != 0 {
+		synctest.Wait()
+		if !sink.deleted || f.env.Consumers.Load() != 0 {
 			t.Errorf("got deleted = %v and %d consumers, want true and 0", sink.deleted, f.env.Consumers.Load())
 		}
 	})

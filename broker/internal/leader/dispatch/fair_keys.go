@@ -71,7 +71,8 @@ func (d *Dispatcher) scanKeys() (n int) {
 	d.retryCorrupt()
 	d.releaseDeferred()
 	f.Advance(d.age())
-	if d.pruneIndex(); f.Len() == 0 {
+	d.pruneIndex()
+	if f.Len() == 0 {
 		f.largest = 0
 	}
 	for ; len(f.unacked)+len(d.requeued) > 0; n++ {
@@ -97,7 +98,8 @@ func (d *Dispatcher) scanKeys() (n int) {
 			next, f.step = k.Sequence, i+1
 			break
 		}
-		if n++; !d.unacked.has(k.Sequence) {
+		n++
+		if !d.unacked.has(k.Sequence) {
 			f.add(k, now)
 		}
 	}

@@ -112,7 +112,8 @@ func (gs *groups) next(canTake func(holder) bool) (g *group, m fsm.Message) {
 			continue
 		}
 		if !d.index.Resize(gs.bytes) {
-			if d.pruneIndex(); !d.index.Resize(gs.bytes) {
+			d.pruneIndex()
+			if !d.index.Resize(gs.bytes) {
 				break
 			}
 		}
@@ -258,7 +259,8 @@ func (gs *groups) settled(sequence uint64, kind fsm.SettleKind) {
 		return
 	}
 	delete(gs.bySequence, sequence)
-	if g.unacked--; g.unacked == 0 {
+	g.unacked--
+	if g.unacked == 0 {
 		g.holder = nil
 	}
 	if kind.Requeues() && g.requeuing > 0 {

@@ -62,7 +62,8 @@ func (c *Consumer) SetLimit(limit uint64) {
 		w.mu.Lock()
 	}
 	blocked := !l.allows()
-	if c.updateLink(limit, l.delivered); blocked && l.allows() || c.share != nil {
+	c.updateLink(limit, l.delivered)
+	if blocked && l.allows() || c.share != nil {
 		c.unpark()
 	}
 	w.UnlockAndClaim()
@@ -74,7 +75,8 @@ func countRequeues(consumers []*Consumer, by int) {
 	for _, c := range consumers {
 		if l := c.Link; l != nil {
 			c.window.mu.Lock()
-			if l.requeuing += by; l.requeuing == 0 {
+			l.requeuing += by
+			if l.requeuing == 0 {
 				l.usable = l.limit
 				c.unpark()
 			}

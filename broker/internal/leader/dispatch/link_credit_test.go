@@ -88,7 +88,8 @@ func TestDrainFinishesAtALimit(t *testing.T) {
 				c.SetLimit(9)
 				drained := false
 				c.Drain(a.t.Context(), func() { drained = true })
-				if a.want(sink, 1); !drained {
+				a.want(sink, 1)
+				if !drained {
 					a.t.Error("the drain has not finished")
 				}
 				if credit, _ := a.d.Demand(10); credit != 0 {

@@ -54,7 +54,8 @@ func (d *Dispatcher) consumerCredit() (n int) {
 		return 0
 	}
 	for c := range d.consumers.unparked {
-		if n += c.credit(); n >= maxMarked {
+		n += c.credit()
+		if n >= maxMarked {
 			return maxMarked
 		}
 	}

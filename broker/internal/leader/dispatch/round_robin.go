@@ -68,7 +68,8 @@ func (t *roundRobin) add(c *Consumer) {
 	b := l.blocks[len(l.blocks)-1]
 	b.consumers = append(b.consumers, c)
 	c.moveTo(b)
-	if t.n++; c.Link != nil {
+	t.n++
+	if c.Link != nil {
 		t.linked++
 	}
 }
@@ -101,7 +102,8 @@ func (t *roundRobin) remove(c *Consumer) bool {
 	} else if last := len(l.blocks) - 1; l.next.block > last {
 		l.next = position{last, len(l.blocks[last].consumers)}
 	}
-	if t.n--; c.Link != nil {
+	t.n--
+	if c.Link != nil {
 		t.linked--
 	}
 	return true

@@ -42,7 +42,8 @@ func (d *Dispatcher) readTurn(sequence uint64) (m fsm.Message, live bool, err er
 		return *found, true, nil
 	}
 	// A few new keys or requeues are no reason to discard the other messages.
-	if r.missed++; f.largest > connio.LargeBody || r.missed < (len(r.messages)-r.used)/8 {
+	r.missed++
+	if f.largest > connio.LargeBody || r.missed < (len(r.messages)-r.used)/8 {
 		return d.reread(sequence)
 	}
 	next, _ := f.Predict(min(2*r.used+1, scatteredBytes/(f.largest+messageBytes)), true, d.age(), d.lead())

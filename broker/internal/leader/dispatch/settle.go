@@ -172,7 +172,8 @@ func (d *Dispatcher) SettleAndNotify(q *proposer.Queue, kind fsm.SettleKind, seq
 		last := left == 0
 		s := proposer.NewSubmission(&fsm.Settle{Queue: d.queue.Number, Kind: kind, Runs: ToRuns(sequences)},
 			proposer.CompleterFunc(func(r fsm.Result) {
-				if d.finishSettle(r, kind, sequences, consumers); last {
+				d.finishSettle(r, kind, sequences, consumers)
+				if last {
 					done(r)
 				}
 			}))

@@ -30,7 +30,8 @@ func TestLargeSettlementTakesSeveralEntries(t *testing.T) {
 		}
 		before, calls := f.index, 0
 		f.check(f.d.SettleAndNotify(f.client, fsm.Acknowledge, sequences, consumers, func(fsm.Result) {
-			if calls++; f.env.Machine.Totals().Messages > 0 {
+			calls++
+			if f.env.Machine.Totals().Messages > 0 {
 				t.Error("the result preceded the last acknowledgement")
 			}
 		}))

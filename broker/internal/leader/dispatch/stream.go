@@ -142,7 +142,8 @@ func (d *Dispatcher) removeReader(r *StreamReader, client *proposer.Queue) {
 	c.leaving++
 	done := proposer.CompleterFunc(func(result fsm.Result) {
 		d.mu.Do(func() {
-			if c.leaving--; result.Code == fsm.OK && !d.closed && c.isCurrent() {
+			c.leaving--
+			if result.Code == fsm.OK && !d.closed && c.isCurrent() {
 				d.loadCursor(c)
 				c.activate()
 			}

@@ -119,7 +119,8 @@ func (d *Dispatcher) loadCursor(c *cursor) bool {
 func (d *Dispatcher) finishOpening(c *cursor) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if c.opening--; c.opening == 0 && c.number == 0 {
+	c.opening--
+	if c.opening == 0 && c.number == 0 {
 		delete(d.stream.cursors, c.name)
 	}
 }

@@ -146,7 +146,8 @@ func (p *replayPace) plan(l *replayLimits, next, end, published uint64, now time
 	}
 	p.end = end
 	behind := end - min(next, end)
-	switch p.count(l, behind > p.exempt); {
+	p.count(l, behind > p.exempt)
+	switch {
 	case behind == 0:
 		return readPlan{}
 	case behind <= p.exempt:

@@ -99,7 +99,8 @@ func TestReplayIsNotPacedWithoutPublishers(t *testing.T) {
 			f.publish(2000, nil)
 			time.Sleep(busyTime + time.Millisecond)
 			sink := f.read("first")
-			if synctest.Wait(); sink.seen.Load() != 2000*(round+1) {
+			synctest.Wait()
+			if sink.seen.Load() != 2000*(round+1) {
 				t.Fatalf("replay %d waits after %d messages", round, sink.seen.Load())
 			}
 		}
@@ -142,7 +143,8 @@ func TestReadersKeepUpWithPublishersThatExceedTheRate(t *testing.T) {
 		during(1200*time.Millisecond, func() {
 			f.publish(burst, nil)
 			published += burst
-			if synctest.Wait(); live.seen.Load() != published {
+			synctest.Wait()
+			if live.seen.Load() != published {
 				t.Fatalf("the live reader has %d of %d messages", live.seen.Load(), published)
 			}
 			if n := replay.seen.Load(); published == burst && n >= length {
@@ -179,11 +181,13 @@ func TestReplaysShareConcurrentReads(t *testing.T) {
 			replays = append(replays, f.read("first"))
 		}
 		live := f.read("next")
-		if synctest.Wait(); reading.Load() != maxReplayReads {
+		synctest.Wait()
+		if reading.Load() != maxReplayReads {
 			t.Errorf("%d reads are in progress, want %d", reading.Load(), maxReplayReads)
 		}
 		f.publish(1, nil)
-		if synctest.Wait(); live.seen.Load() != 1 {
+		synctest.Wait()
+		if live.seen.Load() != 1 {
 			t.Error("a live reader waits for the replays' reads")
 		}
 		time.Sleep(time.Minute)

@@ -204,7 +204,8 @@ func (r *StreamReader) readAndDeliverNow(plan readPlan) (more bool, wait readerW
 func (r *StreamReader) deliverRead() (more bool, wait readerWait) {
 	covered := r.deliverBatch()
 	remains := len(r.batch.messages) > 0
-	if r.batch.keep(r.dispatcher.env); !covered {
+	r.batch.keep(r.dispatcher.env)
+	if !covered {
 		return false, readerWait{timeout: connio.ReserveRetry}
 	}
 	return remains || r.batch.behind > 0, readerWait{messages: true}
@@ -242,7 +243,8 @@ func (r *StreamReader) deliverBatch() bool {
 			return false
 		}
 		delivered := r.deliverNext(m, age)
-		if d.env.Outgoing.Release(len(m.Body)); !delivered {
+		d.env.Outgoing.Release(len(m.Body))
+		if !delivered {
 			return true
 		}
 		b.messages = b.messages[1:]

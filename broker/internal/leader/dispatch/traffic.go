@@ -107,7 +107,8 @@ func (u *unackedTotals) leave(unacked *runSet) {
 	unacked.total = nil
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if t.dispatchers--; t.dispatchers == 0 {
+	t.dispatchers--
+	if t.dispatchers == 0 {
 		delete(u.byVhost, t.vhost)
 	}
 }

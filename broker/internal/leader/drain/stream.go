@@ -58,7 +58,8 @@ func DiagnoseStream(f *Facts, cursors []Cursor) (r Report) {
 // countCursor adds a cursor to those concerned. Detail and Messages describe the one with the most
 // messages.
 func (r *Reason) countCursor(name string, messages uint64) {
-	if r.Cursors++; messages > r.Messages {
+	r.Cursors++
+	if messages > r.Messages {
 		r.Messages, r.Detail = messages, name
 	}
 }

@@ -98,7 +98,8 @@ func TestInboxKeepsNoMoreThanItsLimit(t *testing.T) {
 	if grown > sharedBytes || a.lost == 0 || len(a.steps)+a.lost != steps || h.env.Dropped.Load() != uint64(a.lost) {
 		t.Errorf("%d steps take %d bytes, and %d are lost", len(a.steps), grown, a.lost)
 	}
-	if h.take(h.spans); h.bytes != 0 {
+	h.take(h.spans)
+	if h.bytes != 0 {
 		t.Errorf("%d bytes remain", h.bytes)
 	}
 }
@@ -118,14 +119,17 @@ func TestBusyVhostsShareTheRate(t *testing.T) {
 		}
 		return fmt.Sprint(got)
 	}
-	if second(1000, 100, 2); second(1000, 100, 2) != "map[0:30 1:30 2:2]" {
+	second(1000, 100, 2)
+	if second(1000, 100, 2) != "map[0:30 1:30 2:2]" {
 		t.Errorf("three vhosts got %v", got)
 	}
-	if second(1000); second(1000) != "map[0:90]" {
+	second(1000)
+	if second(1000) != "map[0:90]" {
 		t.Errorf("one vhost got %v", got)
 	}
 	m.Sequence = sequence
-	if b.handle(&step{MessageStep: fsm.MessageStep{Event: delivered, Message: m}, time: now.Add(time.Hour)}); b.table.get(fsm.MessagePlace{}, sequence) != nil {
+	b.handle(&step{MessageStep: fsm.MessageStep{Event: delivered, Message: m}, time: now.Add(time.Hour)})
+	if b.table.get(fsm.MessagePlace{}, sequence) != nil {
 		t.Error("a message that the rate excluded is followed from its delivery")
 	}
 }
@@ -138,7 +142,8 @@ func TestBacklogDisplacesOnlyItsOwnVhost(t *testing.T) {
 	}
 	for i := range uint64(2 * maxFollowed) {
 		all.put(2, fsm.MessagePlace{Queue: 2 + i/10}, i+1, &entry{message: &message{}})
-		if forgotten += all.shrink(1); all.weight > maxFollowed {
+		forgotten += all.shrink(1)
+		if all.weight > maxFollowed {
 			t.Fatalf("the table has %d entries", all.weight)
 		}
 	}

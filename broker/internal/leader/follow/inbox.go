@@ -108,7 +108,8 @@ func (h *Hub) add(s *step) {
 		in.signal()
 		size := s.size(body)
 		if own := in.bytes + size; in.lost > 0 || own > sharedBytes/h.outputs() || own > reservedBytes && h.bytes+size > sharedBytes {
-			if in.lost++; in.lost == 1 {
+			in.lost++
+			if in.lost == 1 {
 				in.lostFrom = s.time
 			}
 			h.env.Dropped.Add(1)

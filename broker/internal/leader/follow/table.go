@@ -156,7 +156,8 @@ func (t *table) put(vhost uint64, p fsm.MessagePlace, sequence uint64, e *entry)
 func (t *table) remove(q *queueEntries, sequence uint64) {
 	w := q.entries[sequence].weight()
 	q.weight, t.weight = q.weight-w, t.weight-w
-	if delete(q.entries, sequence); len(q.entries) == 0 {
+	delete(q.entries, sequence)
+	if len(q.entries) == 0 {
 		q.entries = nil
 	}
 }

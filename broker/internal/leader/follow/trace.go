@@ -104,7 +104,8 @@ func (t *Trace) yield(wait func()) {
 		_, t.err = t.out.Write(t.buffer.Next(2 * writeBytes))
 		t.heartbeat.Reset(heartbeatInterval)
 	}
-	if t.buffer.Reset(); t.buffer.Cap() > 4*writeBytes {
+	t.buffer.Reset()
+	if t.buffer.Cap() > 4*writeBytes {
 		t.buffer = bytes.Buffer{}
 	}
 	if wait != nil && t.err == nil {

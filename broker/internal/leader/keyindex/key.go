@@ -54,7 +54,8 @@ func (k *key) shorten(i int, remove func(*List)) (bytes int) {
 	l := &k.levels[i].List
 	bytes, n := -l.Bytes(), l.n
 	remove(l)
-	if k.waiting -= n - l.n; l.n > 0 {
+	k.waiting -= n - l.n
+	if l.n > 0 {
 		return bytes + l.Bytes()
 	}
 	k.levels = slices.Concat(k.levels[:i], k.levels[i+1:])

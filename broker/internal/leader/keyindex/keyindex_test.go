@@ -24,7 +24,8 @@ func TestListYieldsItsSequencesInOrder(t *testing.T) {
 				l.Add(sequence)
 				want = append(want, sequence)
 			default:
-				if slices.Sort(want); len(want) == 0 {
+				slices.Sort(want)
+				if len(want) == 0 {
 					break
 				}
 				if got := l.AppendLowest(nil, 1); l.First() != want[0] || got[0] != want[0] {
@@ -37,7 +38,8 @@ func TestListYieldsItsSequencesInOrder(t *testing.T) {
 				t.Fatalf("seed %d: got length %d, want %d", seed, l.Len(), len(want))
 			}
 		}
-		if l.Prune(func(uint64) bool { return true }); l.Len() != 0 || l.Bytes() != 0 {
+		l.Prune(func(uint64) bool { return true })
+		if l.Len() != 0 || l.Bytes() != 0 {
 			t.Fatalf("seed %d: an emptied list has %d sequences and %d bytes", seed, l.Len(), l.Bytes())
 		}
 	}
@@ -57,13 +59,15 @@ func TestPredictionMatchesTheTurns(t *testing.T) {
 			got = append(got, r.Next())
 		}
 		slices.Sort(got)
-		if slices.Sort(predicted); !slices.Equal(got, predicted) {
+		slices.Sort(predicted)
+		if !slices.Equal(got, predicted) {
 			t.Fatalf("seed %d: got the deliveries %v, predicted %v", seed, got, predicted)
 		}
 		for _, sequence := range got {
 			r.Settle(sequence, 0)
 		}
-		if r.Prune(func(l *List) { l.PruneAll(func(uint64) bool { return true }) }, 0); r.Bytes() != 0 || r.Len() != 0 || len(r.keys) != 0 {
+		r.Prune(func(l *List) { l.PruneAll(func(uint64) bool { return true }) }, 0)
+		if r.Bytes() != 0 || r.Len() != 0 || len(r.keys) != 0 {
 			t.Fatalf("seed %d: an emptied rotation has %d bytes, %d messages and %d keys", seed, r.Bytes(), r.Len(), len(r.keys))
 		}
 	}

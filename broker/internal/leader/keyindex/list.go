@@ -28,7 +28,8 @@ func (l *List) Bytes() int { return int(l.allocated) + 8*cap(l.others) }
 
 // Add adds a sequence above 0.
 func (l *List) Add(sequence uint64) {
-	switch l.n++; {
+	l.n++
+	switch {
 	case l.first == 0:
 		l.first, l.last = sequence, sequence
 	case sequence > l.last:

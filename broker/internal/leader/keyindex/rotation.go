@@ -69,7 +69,8 @@ func (r *Rotation) SetLimits(limits Limits, now time.Duration) {
 // Add adds a waiting message. A new key joins the end of the rotation.
 func (r *Rotation) Add(id ID, text string, sequence uint64, priority uint8, now time.Duration) {
 	k := r.keyOf(id, text, now)
-	if r.bytes += k.add(sequence, priority); k.in != nil {
+	r.bytes += k.add(sequence, priority)
+	if k.in != nil {
 		k.in.messages++
 	} else {
 		r.place(k, now)
@@ -216,7 +217,8 @@ func (r *Rotation) Predict(n int, settling bool, now, lead time.Duration) (next 
 	for left, active := n, len(parts); left > 0 && active > 0; {
 		kept := 0
 		for i := 0; i < active && left > 0; i, left = i+1, left-1 {
-			if parts[i].count++; parts[i].count < parts[i].allowed {
+			parts[i].count++
+			if parts[i].count < parts[i].allowed {
 				parts[kept], parts[i] = parts[i], parts[kept]
 				kept++
 			}

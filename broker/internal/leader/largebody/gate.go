@@ -303,7 +303,8 @@ func (a *Account) Finish(uploads ...uint64) {
 		g.mu.Unlock()
 		return
 	}
-	if g.applying += huge; len(a.open) == 0 {
+	g.applying += huge
+	if len(a.open) == 0 {
 		a.open, g.sessions = nil, slices.DeleteFunc(g.sessions, func(other *Account) bool { return other == a })
 	}
 	g.mu.Unlock()

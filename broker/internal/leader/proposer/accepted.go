@@ -60,7 +60,8 @@ func (q *Queue) Hold() (release func()) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		q.held.progress = time.Now()
-		if q.held.ended++; q.held.ended == q.held.begun {
+		q.held.ended++
+		if q.held.ended == q.held.begun {
 			delete(p.holding, q)
 		}
 		if q.watched > 0 {

@@ -157,7 +157,8 @@ func (c *Clock) stamp() (now int64, offset *fsm.ClockOffset) {
 	if c.unset {
 		return 0, nil
 	}
-	if c.checkWall(); c.pending && c.recordsOffset() {
+	c.checkWall()
+	if c.pending && c.recordsOffset() {
 		offset = new(c.record)
 		c.pending, c.record.First = false, false
 	}

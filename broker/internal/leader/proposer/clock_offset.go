@@ -149,7 +149,8 @@ func (c *Clock) Due() (readings, entry bool) {
 func (c *Clock) Timestamp() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch c.tick(); {
+	c.tick()
+	switch {
 	case c.unset:
 		return time.Time{}
 	case c.recordsOffset():
@@ -163,7 +164,8 @@ func (c *Clock) Timestamp() time.Time {
 func (c *Clock) TurnedBack() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.tick(); !c.turnedBack {
+	c.tick()
+	if !c.turnedBack {
 		return 0
 	}
 	return max(time.UnixMicro(c.notBefore).Sub(time.UnixMicro(c.real+c.now)), 0)

@@ -84,8 +84,10 @@ func (s *entrySize) noteCommit(pr *proposal, now time.Time) {
 
 // cutShort fills a short entry. The caller holds mu.
 func (p *Proposer) cutShort(e *entry, now time.Time) {
-	if p.unprobed++; p.unprobed >= probeInterval {
-		if p.addLight(e, now); len(e.commands) > 0 {
+	p.unprobed++
+	if p.unprobed >= probeInterval {
+		p.addLight(e, now)
+		if len(e.commands) > 0 {
 			p.unprobed = 0
 			return
 		}

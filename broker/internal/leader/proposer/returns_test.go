@@ -116,7 +116,8 @@ func TestIndependentArrivalsAreHardlyDelayed(t *testing.T) {
 					for range 3000 {
 						gap := time.Duration(random.ExpFloat64() / perCommit * float64(commitTime))
 						time.Sleep(gap)
-						if now += gap; now > cut {
+						now += gap
+						if now > cut {
 							cut = max(now, cut+commitTime)
 						}
 						reference += cut + commitTime - now

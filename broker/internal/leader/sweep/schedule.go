@@ -66,7 +66,8 @@ func (s *schedule) expedite(queue uint64) {
 func (s *schedule) advance(c *check, at int64) {
 	if at = max(at, c.notBefore); at < c.at {
 		c.at = at
-		if byTime.Fix(s.order, c.index); c.index == 0 {
+		byTime.Fix(s.order, c.index)
+		if c.index == 0 {
 			signal(s.sooner)
 		}
 	}

@@ -42,7 +42,8 @@ type removals struct {
 // add counts a submitted command, and waits for all of them at maxRemoving messages. It fails only
 // when the leadership ends.
 func (r *removals) add(ctx context.Context, messages uint64) error {
-	if r.messages += max(messages, minRemoval); r.messages < maxRemoving {
+	r.messages += max(messages, minRemoval)
+	if r.messages < maxRemoving {
 		return nil
 	}
 	r.messages = 0

@@ -66,7 +66,8 @@ func (o *Outgoing) writeBody(m *Large) error {
 	for _, part := range m.Body {
 		for piece := range slices.Chunk(part, min(m.PieceBytes, largeWrite)) {
 			b = m.AppendPiece(b, piece, offset)
-			if offset += len(piece); len(b) >= largeWrite {
+			offset += len(piece)
+			if len(b) >= largeWrite {
 				if err := o.write(b); err != nil {
 					return err
 				}

@@ -173,7 +173,8 @@ func TestSlowClientsShareMemory(t *testing.T) {
 				o.Close()
 				synctest.Wait()
 				_ = client.Close()
-				if work.Wait(); o.charged != 0 {
+				work.Wait()
+				if o.charged != 0 {
 					t.Errorf("%d bytes are still charged after everything was written", o.charged)
 				}
 			}()
@@ -207,7 +208,8 @@ func TestUnreadAnswersStopOnlyTheirVhostsReaders(t *testing.T) {
 			t.Errorf("the connections hold %d bytes with a budget of %d", used, limit)
 		}
 		other := request("other")
-		if time.Sleep(time.Second); other.Buffered() != MaxBuffered {
+		time.Sleep(time.Second)
+		if other.Buffered() != MaxBuffered {
 			t.Errorf("another vhost's connection was stopped at %d bytes", other.Buffered())
 		}
 	})

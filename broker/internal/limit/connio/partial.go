@@ -81,7 +81,8 @@ func (a *Partial) BeginRead(ctx context.Context, bytes int) {
 		if v := a.add(change); change > 0 && a.mustWait(v) {
 			v.waiting++
 			tooMany := uint64(v.waiting)*waiterBytes > a.all.Limit
-			if a.all.mu.Unlock(); tooMany && a.all.IsShared() {
+			a.all.mu.Unlock()
+			if tooMany && a.all.IsShared() {
 				a.evict()
 			} else {
 				a.wait(ctx, v)
@@ -127,7 +128,8 @@ func (a *Partial) add(change int) *vhostPartials {
 	if v.accounts[a] = struct{}{}; a.units == 0 {
 		delete(v.accounts, a)
 	}
-	if v.units += change; v.units == 0 {
+	v.units += change
+	if v.units == 0 {
 		delete(p.vhosts, a.vhost)
 	}
 	if change < 0 {

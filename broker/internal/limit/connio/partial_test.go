@@ -31,7 +31,8 @@ func TestBlockedPublishesStopOnlyTheirVhostsLargeMessages(t *testing.T) {
 		for range 100 {
 			clients.Go(func() { publish("busy", func() { <-alarm }) })
 		}
-		if time.Sleep(time.Minute); budget.Used() > 2*limit {
+		time.Sleep(time.Minute)
+		if budget.Used() > 2*limit {
 			t.Errorf("blocked publishes hold %d bytes with a limit of %d", budget.Used(), limit)
 		}
 		other := "other"
@@ -44,7 +45,8 @@ func TestBlockedPublishesStopOnlyTheirVhostsLargeMessages(t *testing.T) {
 			publish(other, func() {})
 		}
 		close(alarm)
-		if clients.Wait(); len(budget.Partials.vhosts)+len(budget.queued.bytes) > 0 {
+		clients.Wait()
+		if len(budget.Partials.vhosts)+len(budget.queued.bytes) > 0 {
 			t.Error("a vhost is still charged")
 		}
 	})

@@ -135,7 +135,8 @@ func TestRemoteBufferHoldsLargeBodiesUntilDrained(t *testing.T) {
 	for _, step := range []struct{ add, used int64 }{
 		{mib, 0}, {5 * mib, 5 * mib}, {-mib, 5 * mib}, {-5 * mib, 0}, {2 * mib, 2 * mib}, {-1 << 62, 0}, {5 * mib, 0},
 	} {
-		if r.Add(step.add); r.Budget.Large.Used() != step.used {
+		r.Add(step.add)
+		if r.Budget.Large.Used() != step.used {
 			t.Fatalf("%d bytes are charged after adding %d, want %d", r.Budget.Large.Used(), step.add, step.used)
 		}
 	}

@@ -12,12 +12,14 @@ func TestRemoteBufferChargesLikeOutgoing(t *testing.T) {
 		{limit, limit / largeMessageShare},
 		{-limit, 1000},
 	} {
-		if r.Add(step.add); r.Budget.Reserved() != step.reserved {
+		r.Add(step.add)
+		if r.Budget.Reserved() != step.reserved {
 			t.Fatalf("%d bytes are reserved after adding %d, want %d", r.Budget.Reserved(), step.add, step.reserved)
 		}
 	}
 	r.Close()
-	if r.Add(limit); r.Budget.Reserved() != 0 {
+	r.Add(limit)
+	if r.Budget.Reserved() != 0 {
 		t.Fatalf("%d bytes are reserved after Close", r.Budget.Reserved())
 	}
 }

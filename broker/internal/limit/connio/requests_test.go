@@ -90,11 +90,13 @@ func TestRequestsOfAllChannelsAreBounded(t *testing.T) {
 				taken++
 			}
 		}()
-		if synctest.Wait(); taken != 4 {
+		synctest.Wait()
+		if taken != 4 {
 			t.Errorf("%d requests of a quarter of the limit were accepted, want 4", taken)
 		}
 		close(hold)
-		if synctest.Wait(); taken != 10 || all.bytes != 0 {
+		synctest.Wait()
+		if taken != 10 || all.bytes != 0 {
 			t.Errorf("got %d requests and %d bytes left, want 10 and 0", taken, all.bytes)
 		}
 	})
@@ -119,11 +121,13 @@ func TestRequestsOfAllConnectionsAreBounded(t *testing.T) {
 				}
 			}()
 		}
-		if synctest.Wait(); taken.Load() < each || taken.Load() > each+connections {
+		synctest.Wait()
+		if taken.Load() < each || taken.Load() > each+connections {
 			t.Errorf("%d requests are queued on %d connections with a budget for %d", taken.Load(), connections, each)
 		}
 		close(hold)
-		if synctest.Wait(); taken.Load() != connections*each || budget.Used() != 0 {
+		synctest.Wait()
+		if taken.Load() != connections*each || budget.Used() != 0 {
 			t.Errorf("got %d requests and %d bytes left, want all and 0", taken.Load(), budget.Used())
 		}
 	})

@@ -77,7 +77,8 @@ func TestMemoryAlarmDoesNotRaiseDiskAlarm(t *testing.T) {
 		if reason := reasonAfter(0, time.Second); reason != "" {
 			t.Errorf("blocked before the memory alarm: %s", reason)
 		}
-		if reasonAfter(2<<30, time.Second); c.Low() != Memory {
+		reasonAfter(2<<30, time.Second)
+		if c.Low() != Memory {
 			t.Errorf("got %q, want a memory alarm only", c.Low())
 		}
 		if reason := reasonAfter(0, testenv.Scaled(time.Minute, time.Hour)); reason != "" {

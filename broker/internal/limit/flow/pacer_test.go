@@ -19,7 +19,8 @@ type pacerFixture struct {
 // removes the message again.
 func (p *pacerFixture) publish(s *Account, queue uint64, size int, consumed bool) {
 	_ = p.Wait(context.Background(), s, nil)
-	if p.backlog[queue] += uint64(size); consumed {
+	p.backlog[queue] += uint64(size)
+	if consumed {
 		defer func() { p.backlog[queue] -= uint64(size) }()
 	}
 	charges := p.Begin()

@@ -61,7 +61,8 @@ func TestRateChangesApplyToWaiters(t *testing.T) {
 		all.Go(func() { _ = r.Wait(t.Context(), 1000, ended) })
 		synctest.Wait()
 		all.Go(func() { r.mustWait(t, 10) })
-		if synctest.Wait(); r.TryTake(1) {
+		synctest.Wait()
+		if r.TryTake(1) {
 			t.Error("TryTake overtook the waiters")
 		}
 		giveUp()

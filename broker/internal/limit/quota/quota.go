@@ -89,7 +89,8 @@ func (u *Usage) CountDispatcher(vhost string, n int64) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.allDispatchers += n * dispatcherBytes
-	if u.dispatchers[vhost] += n * dispatcherBytes; u.dispatchers[vhost] == 0 {
+	u.dispatchers[vhost] += n * dispatcherBytes
+	if u.dispatchers[vhost] == 0 {
 		delete(u.dispatchers, vhost)
 	}
 }

@@ -130,7 +130,8 @@ func (a *Account) Merge(taken []time.Duration) {
 	var own time.Duration
 	for r := Alarm; r < reasons && int(r) < len(taken); r++ {
 		d := taken[r]
-		if own += a.waited[r]; r == InFlight {
+		own += a.waited[r]
+		if r == InFlight {
 			d -= own
 		}
 		if d > 0 {

@@ -85,7 +85,8 @@ func TestRecordsAreWrittenInBatches(t *testing.T) {
 	var work sync.WaitGroup
 	work.Go(func() { _, _ = server.Write(make([]byte, 3*batchSize)) })
 	_, err := io.ReadFull(client, make([]byte, 3*batchSize))
-	if work.Wait(); err != nil || len(writes) != 3 {
+	work.Wait()
+	if err != nil || len(writes) != 3 {
 		t.Errorf("got %d writes and error %v, want 3 writes", len(writes), err)
 	}
 }

@@ -89,7 +89,8 @@ func TestProxyHeaderPrecedesTLS(t *testing.T) {
 	socket, server := listen(t, Port{TLS: secure, Proxies: loopback}).connect()
 	_, _ = io.WriteString(socket, v2Header)
 	_, err := greet(tls.Client(socket, ca.Client(ca.Issue(t, "alice"))), server)
-	if must(t, err); server.RemoteAddr().String() != "192.0.2.1:1000" || server.TLSInfo().User != "alice" {
+	must(t, err)
+	if server.RemoteAddr().String() != "192.0.2.1:1000" || server.TLSInfo().User != "alice" {
 		t.Errorf("got %s with %+v", server.RemoteAddr(), server.TLSInfo())
 	}
 }

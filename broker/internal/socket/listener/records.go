@@ -80,7 +80,8 @@ func (r *records) readBuffered(b []byte) (n int, err error) {
 		r.ahead.data, r.filled = r.in[:n], n == bufferSize
 	}
 	n = copy(b, r.ahead.data)
-	if r.ahead.skip(n); r.ahead.data == nil && r.in != nil {
+	r.ahead.skip(n)
+	if r.ahead.data == nil && r.in != nil {
 		buffers.Put(r.in)
 		r.in = nil
 	}

@@ -153,7 +153,8 @@ func (h *handshakeIO) read(from *lookahead, b []byte) (int, error) {
 	<-h.computing
 	n, err := from.Read(b[:min(len(b), h.left)])
 	h.computing <- struct{}{}
-	if h.left -= n; h.closed.Load() {
+	h.left -= n
+	if h.closed.Load() {
 		return 0, net.ErrClosed
 	}
 	return n, err

@@ -50,7 +50,8 @@ func TestChainFollowsTheCAFile(t *testing.T) {
 		s, _ := load(t, f)
 		for _, cas := range [][]byte{a.CertPEM, nil} {
 			tlstest.WriteFile(t, f.CA, cas)
-			if nameAfterCheck(s); presented(s) != "LA" {
+			nameAfterCheck(s)
+			if presented(s) != "LA" {
 				t.Errorf("presents %s", presented(s))
 			}
 		}

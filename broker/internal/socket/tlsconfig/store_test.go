@@ -71,7 +71,8 @@ func TestBadFilesAreExplained(t *testing.T) {
 			f = ca.Write(t, expired)
 		}
 		path := map[tlsconfig.Role]string{cert: f.Cert, key: f.Key, roots: f.CA}[c.role]
-		if tlstest.WriteFile(t, path, c.content); c.content == nil {
+		tlstest.WriteFile(t, path, c.content)
+		if c.content == nil {
 			must(t, os.Remove(path))
 		}
 		_, err := tlsconfig.Load(f, nil)
@@ -117,7 +118,8 @@ func TestReplacedFilesAreReloaded(t *testing.T) {
 			CA: filepath.Join(link, "ca.pem")}
 		s, log := load(t, f)
 		cert, roots := s.Certificate(), s.Roots()
-		if nameAfterCheck(s); s.Certificate() != cert {
+		nameAfterCheck(s)
+		if s.Certificate() != cert {
 			t.Error("unchanged files were reloaded")
 		}
 

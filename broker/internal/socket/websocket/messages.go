@@ -47,7 +47,8 @@ func (f *framer) appendFrames(b, marked []byte) []byte {
 			continue
 		}
 		size := min(f.left, len(marked), math.MaxUint16)
-		if f.left -= size; f.left == 0 {
+		f.left -= size
+		if f.left == 0 {
 			f.kind |= finalBit
 		}
 		if size < 126 {

@@ -97,7 +97,8 @@ func Reverse[Row any](l fsm.Listing[Row]) fsm.Listing[Row] {
 	return funcs[Row]{n, func(from, to int, yield func(Row) bool) bool {
 		for ; from < to; from += step {
 			rows := slices.Collect(l.Range(n-min(from+step, to), n-from))
-			if slices.Reverse(rows); !yieldAll(slices.Values(rows), yield) {
+			slices.Reverse(rows)
+			if !yieldAll(slices.Values(rows), yield) {
 				return false
 			}
 		}

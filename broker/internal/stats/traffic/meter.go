@@ -99,7 +99,8 @@ func (a *Account) Close(m *Meter) {
 	}
 	m.heir.Store(a)
 	counts := m.Take()
-	if a.retire(m, &counts); m.second != nil {
+	a.retire(m, &counts)
+	if m.second != nil {
 		m.second.retire(m, &counts)
 	}
 }

@@ -61,7 +61,8 @@ func (r *Recorder) Sample(now time.Time, collect func(record func(Key, *Values))
 		if s.seen != r.next {
 			delete(r.series, key)
 		}
-		if visited++; visited%sweepStep == 0 { // lets a waiting Report run
+		visited++
+		if visited%sweepStep == 0 { // lets a waiting Report run
 			r.mu.Unlock()
 			r.mu.Lock()
 		}

@@ -76,7 +76,8 @@ func TestRate(t *testing.T) {
 
 func TestIdleObjectsKeepNoHistory(t *testing.T) {
 	var r Recorder
-	if r.sampleOne(0, Values{}); len(r.series) > 0 {
+	r.sampleOne(0, Values{})
+	if len(r.series) > 0 {
 		t.Error("an unused object has a series")
 	}
 	const last = keptSamples + 10
@@ -89,7 +90,8 @@ func TestIdleObjectsKeepNoHistory(t *testing.T) {
 	if since, idle := r.Report(at(last), time.Time{}, Values{Publish: 1}, queue).IdleSince(); !idle || since != at(1) {
 		t.Errorf("idle since %v (%v), want %v", since, idle, at(1))
 	}
-	if r.Sample(at(last+1), func(func(Key, *Values)) {}); len(r.series) > 0 {
+	r.Sample(at(last+1), func(func(Key, *Values)) {})
+	if len(r.series) > 0 {
 		t.Error("a deleted object has a series")
 	}
 }
@@ -115,7 +117,8 @@ func TestAccountLosesNothingWhileMetersClose(t *testing.T) {
 		}
 		before = now
 	}
-	if work.Wait(); a.Values()[Confirm] != meters*counts || len(a.open) > 0 {
+	work.Wait()
+	if a.Values()[Confirm] != meters*counts || len(a.open) > 0 {
 		t.Errorf("the sum is %d with %d open meters", a.Values()[Confirm], len(a.open))
 	}
 }

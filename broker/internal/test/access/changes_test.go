@@ -216,7 +216,8 @@ func TestRevokedReadCancelsConsumers(t *testing.T) {
 			t.Fatalf("the native consumer got %v, want only a cancel", pushed)
 		}
 		var cancel native.Cancel
-		if n.decode(pushed[0].payload, &cancel); cancel.ConsumerTag != "lost" || cancel.QueueGone {
+		n.decode(pushed[0].payload, &cancel)
+		if cancel.ConsumerTag != "lost" || cancel.QueueGone {
 			t.Errorf("the native consumer got %+v", cancel)
 		}
 		a.Ack(early.Tag, false)

@@ -128,7 +128,8 @@ func (n *nativeClient) response() (r native.Reply, payload []byte) {
 func (n *nativeClient) call(requests ...native.Frame) outcome {
 	n.t.Helper()
 	for _, f := range requests {
-		if n.send(f); f.FrameType() == native.TypeHeartbeat {
+		n.send(f)
+		if f.FrameType() == native.TypeHeartbeat {
 			continue
 		}
 		r, payload := n.response()

@@ -200,7 +200,8 @@ func expectUserIDs(t *testing.T, conn *amqp.Connection, allowed map[string]bool)
 		must(t, err)
 		must(t, ch.Confirm(false))
 		confirm, err := ch.PublishWithDeferredConfirm("amq.topic", "key", false, false, amqp.Publishing{UserId: id})
-		if must(t, err); confirm.Wait() != want {
+		must(t, err)
+		if confirm.Wait() != want {
 			t.Errorf("user_id %q: confirmed is %v", id, !want)
 		}
 	}
@@ -252,7 +253,8 @@ func TestStoredUsersAreNotTakenOver(t *testing.T) {
 			t.Error("a stored user has the rights of its groups")
 		}
 		s.locked(func() { s.groups = nil })
-		if s.whoami("dave", password, 401, ""); s.log.Count("none of --ldap-grants applies") != 1 || s.log.Count("give it the tag ldap") != 1 {
+		s.whoami("dave", password, 401, "")
+		if s.log.Count("none of --ldap-grants applies") != 1 || s.log.Count("give it the tag ldap") != 1 {
 			t.Errorf("the log lacks a reason:\n%s", &s.log)
 		}
 	})

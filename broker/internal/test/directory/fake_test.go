@@ -45,7 +45,8 @@ func (f *fake) locked(do func()) {
 func (f *fake) expectBinds(t *testing.T, want int) {
 	t.Helper()
 	var got int
-	if f.locked(func() { got, f.binds = f.binds, 0 }); got != want {
+	f.locked(func() { got, f.binds = f.binds, 0 })
+	if got != want {
 		t.Errorf("got %d binds, want %d", got, want)
 	}
 }
@@ -70,7 +71,8 @@ func (f *fake) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	}
 	client, server := net.Pipe()
 	f.locked(func() {
-		if f.dials++; host != "not-reading" {
+		f.dials++
+		if host != "not-reading" {
 			go f.serve(server, host, f.dials)
 		}
 	})
@@ -110,7 +112,8 @@ func (f *fake) answer(host string, request *ber.Packet) []*ber.Packet {
 	}
 	switch request.Tag {
 	case goldap.ApplicationBindRequest:
-		if f.binds++; f.hangs != "" && strings.HasPrefix(request.Children[1].Data.String(), f.hangs) {
+		f.binds++
+		if f.hangs != "" && strings.HasPrefix(request.Children[1].Data.String(), f.hangs) {
 			return nil
 		}
 		if request.Children[2].Data.String() != password || f.refusal != "" {

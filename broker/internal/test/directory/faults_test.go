@@ -43,7 +43,8 @@ func expectUnavailable(t *testing.T, c *ldap.Client, name, cause string) {
 func within(t *testing.T, limit time.Duration, step func()) {
 	t.Helper()
 	start := time.Now()
-	if step(); time.Since(start) > limit {
+	step()
+	if time.Since(start) > limit {
 		t.Errorf("took %v, want at most %v", time.Since(start), limit)
 	}
 }
@@ -68,7 +69,8 @@ func TestDeadServersSlowOnlyTheFirstLogins(t *testing.T) {
 		_, _ = login(ctx, c, "alice", password)
 		within(t, 3*time.Second, func() { expectLogin(t, c, "alice") })
 		within(t, 0, func() { expectLogin(t, c, "bob") })
-		if expectRefused(t, c, "bob", "wrong"); c.Failures() != 3 {
+		expectRefused(t, c, "bob", "wrong")
+		if c.Failures() != 3 {
 			t.Errorf("counted %d failures, want 3", c.Failures())
 		}
 	})
@@ -125,7 +127,8 @@ func TestSilentlyDroppedConnectionIsReplaced(t *testing.T) {
 		expectLogin(t, c, "alice")
 		expectLogin(t, c, "bob")
 		f.locked(func() { f.forgotten = f.dials })
-		if expectLogin(t, c, "carol"); f.dials != 2 || c.Failures() != 0 {
+		expectLogin(t, c, "carol")
+		if f.dials != 2 || c.Failures() != 0 {
 			t.Errorf("%d connections and %d failures, want 2 and 0", f.dials, c.Failures())
 		}
 	})
@@ -155,13 +158,15 @@ func TestPartialGroupsAreAnError(t *testing.T) {
 		expectUnavailable(t, c, "alice", "not a DN")
 		f.locked(func() { f.memberOf = "memberOf;range=0-1499" })
 		expectUnavailable(t, c, "alice", "truncates")
-		if expectUnavailable(t, c, "ALICE", "truncates"); c.Unavailable() {
+		expectUnavailable(t, c, "ALICE", "truncates")
+		if c.Unavailable() {
 			t.Error("one user's failure is reported as an outage")
 		}
 		expectUnavailable(t, c, "bob", "truncates")
 		during := c.Unavailable()
 		f.locked(func() { f.groups, f.memberOf = nil, "memberOf" })
-		if expectLogin(t, c, "alice"); !during || c.Unavailable() {
+		expectLogin(t, c, "alice")
+		if !during || c.Unavailable() {
 			t.Error("want an outage that ends with the next login")
 		}
 	})

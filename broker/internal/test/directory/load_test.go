@@ -48,7 +48,8 @@ func TestOverloadKeepsThePoolWorking(t *testing.T) {
 				for time.Since(start) < 30*time.Second {
 					ctx, cancel := context.WithTimeout(t.Context(), load.timeout)
 					_, err := login(ctx, c, fmt.Sprint("user", i%load.names), password)
-					if cancel(); err == nil && time.Since(start) > 15*time.Second {
+					cancel()
+					if err == nil && time.Since(start) > 15*time.Second {
 						accepted.Add(1)
 						time.Sleep(5 * time.Second)
 					}
@@ -122,7 +123,8 @@ func TestRetryFindsALateResultWithoutTheCache(t *testing.T) {
 				_, err = c.Login(t.Context(), a)
 				time.Sleep(time.Second)
 			}
-			if f.expectBinds(t, 1); !errors.Is(err, want) {
+			f.expectBinds(t, 1)
+			if !errors.Is(err, want) {
 				t.Errorf("got %v, want %v", err, want)
 			}
 		}

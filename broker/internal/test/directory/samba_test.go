@@ -130,7 +130,8 @@ func (s *samba) testManyGroups(t *testing.T) {
 		}, slog.New(slog.DiscardHandler))
 		must(t, err)
 		expectTags(t, c, "joiner", "administrator", "management")
-		if c.Close(); link.trips > manyGroups/2 {
+		c.Close()
+		if link.trips > manyGroups/2 {
 			t.Errorf("with the filter %q, a login took %d round trips", config.GroupFilter, link.trips)
 		}
 	}

@@ -55,7 +55,8 @@ func selectFaults(calls []vfstest.Call, stride int, match func(vfstest.Kind) boo
 		if !match(f.Kind) || *kindFlag >= 0 && f.Kind != vfstest.Kind(*kindFlag) {
 			continue
 		}
-		if n++; *all || n%stride == 1 {
+		n++
+		if *all || n%stride == 1 {
 			selected = append(selected, f)
 		}
 	}

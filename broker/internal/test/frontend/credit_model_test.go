@@ -67,7 +67,8 @@ func (m *creditModel) step(random *rand.Rand) {
 		r.publish("q", m.published+1, m.published+2, 0)
 		m.published += 2
 	case 2, 3, 4:
-		if r.setLimit(max(len(r.received())+random.IntN(9)-2, 0)); action != 2 {
+		r.setLimit(max(len(r.received())+random.IntN(9)-2, 0))
+		if action != 2 {
 			r.channel.SendLimits()
 		}
 	case 5:
@@ -98,7 +99,8 @@ func (r *modelReceiver) checkBound() {
 
 func (r *modelReceiver) synchronize(drain bool) {
 	r.check(r.await(drain, nodetest.Timeout))
-	if r.checkBound(); drain {
+	r.checkBound()
+	if drain {
 		r.limit = 0
 	}
 	r.bound = max(r.limit, len(r.received()))
@@ -106,7 +108,8 @@ func (r *modelReceiver) synchronize(drain bool) {
 
 func (m *creditModel) settle(r *modelReceiver, requeue func() bool) {
 	for _, n := range r.received()[r.settled:] {
-		switch r.settled++; {
+		r.settled++
+		switch {
 		case m.acked[n]:
 			r.t.Fatalf("message %d was delivered after its acknowledgement", n)
 		case r.autoAck:

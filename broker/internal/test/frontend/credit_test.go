@@ -193,7 +193,8 @@ func TestCreditIsExact(t *testing.T) {
 		r.want(1, 2)
 		r.settle(fsm.Return, 2)
 		r.drain(100)
-		if r.want(1, 2, 2, 3, 4); r.redelivered != 1 {
+		r.want(1, 2, 2, 3, 4)
+		if r.redelivered != 1 {
 			t.Errorf("%d messages were marked as redelivered, want 1", r.redelivered)
 		}
 		for limit := range uint64(3000) { // more than may be unconfirmed
@@ -226,12 +227,14 @@ func TestCreditDrainWaitsForTheSocket(t *testing.T) {
 		go func() { done <- r.await(true, nodetest.Timeout) }()
 		c.changeLeader()
 		go func() { _, _ = io.Copy(io.Discard, r.client) }()
-		if r.check(<-done); len(r.received()) != count {
+		r.check(<-done)
+		if len(r.received()) != count {
 			t.Errorf("got %d messages, want %d", len(r.received()), count)
 		}
 		r.check(r.channel.Cancel(t.Context(), "c"))
 		r.consume(k.queue, k.consumer, true)
-		if r.drain(1); len(r.received()) != count {
+		r.drain(1)
+		if len(r.received()) != count {
 			t.Error("an automatically acknowledged message was delivered again")
 		}
 	})
@@ -245,7 +248,8 @@ func TestCreditDrainEndsWithItsConsumer(t *testing.T) {
 		r.publish("q", 1, 200, 32<<10)
 		time.AfterFunc(time.Second, func() { _, _ = r.channel.DeleteQueue(t.Context(), "q", false, false) })
 		r.drain(1000)
-		if r.drain(2000); len(r.received()) == 200 {
+		r.drain(2000)
+		if len(r.received()) == 200 {
 			t.Error("the drain did not have to wait")
 		}
 	})

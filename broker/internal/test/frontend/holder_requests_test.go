@@ -152,7 +152,8 @@ func TestDescribeQueue(t *testing.T) {
 		want := frontend.QueueDetails{Queue: broker.Queue{Name: "q", Durable: true, Arguments: field("x-queue-type", "quorum")},
 			Type: "quorum", Ready: 1, Leader: "warren@" + c.cluster.Leader().ID,
 			Replicas: []string{"warren@n1", "warren@n2", "warren@n3"}}
-		if slices.Sort(got.Replicas); err != nil || !reflect.DeepEqual(got, want) {
+		slices.Sort(got.Replicas)
+		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v and error %v, want %+v", got, err, want)
 		}
 		_, err = c.DescribeQueue(c.Context(), "missing")

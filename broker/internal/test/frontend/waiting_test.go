@@ -69,7 +69,8 @@ func TestEntriesOfClientsThatWait(t *testing.T) {
 		t.Run(p.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				got := p.countEntries(t)
-				if t.Logf("%.2f entries per operation", got); got < p.min || got > p.max {
+				t.Logf("%.2f entries per operation", got)
+				if got < p.min || got > p.max {
 					t.Errorf("want %v to %v", p.min, p.max)
 				}
 			})

@@ -70,7 +70,8 @@ func TestDetailedSelectsFamiliesAndVhosts(t *testing.T) {
 					got = append(got, name)
 				}
 			}
-			if slices.Sort(got); !slices.Equal(got, want) || all.count(`rabbitmq_endpoint="detailed"`) != 1 ||
+			slices.Sort(got)
+			if !slices.Equal(got, want) || all.count(`rabbitmq_endpoint="detailed"`) != 1 ||
 				all.count("go_goroutines") != 0 {
 				t.Errorf("?%s: got %v, want the identity and %q", query, all, want)
 			}
@@ -111,7 +112,8 @@ func TestMetricsPortServesOnlyMetricsUnderTheSameRule(t *testing.T) {
 		} {
 			r, err := web.Get("http://" + c.login + m.Nodes[0].MetricsAddr() + c.path)
 			m.check(err)
-			if m.check(r.Body.Close()); r.StatusCode != c.status {
+			m.check(r.Body.Close())
+			if r.StatusCode != c.status {
 				t.Errorf("%s%s: got status %d, want %d", c.login, c.path, r.StatusCode, c.status)
 			}
 		}

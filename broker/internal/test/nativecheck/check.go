@@ -37,7 +37,8 @@ func check(l *ledger, h *history.History, t *Timeline) Result {
 	c := &checker{l, h, t, Result{Published: len(l.published), Delivered: len(l.receipts), Losses: map[Cause]int{}},
 		map[*loss][]*receipt{}}
 	for _, s := range l.sessions {
-		if c.checkLosses(s); s.subscribes() {
+		c.checkLosses(s)
+		if s.subscribes() {
 			c.checkSequence(s)
 		}
 	}

@@ -109,7 +109,8 @@ func (w *Workload) subscribe(host string, r *rand.Rand, bound func()) {
 	}
 	defer c.close()
 	declared := c.declare(w.producing, client.Queue{Name: host, Exclusive: true})
-	if bound(); declared {
+	bound()
+	if declared {
 		(&consumer{conn: c, rand: r}).run(w.consuming, false)
 	}
 }

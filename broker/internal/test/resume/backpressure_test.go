@@ -116,7 +116,8 @@ func TestAlarmEndsWithItsNode(t *testing.T) {
 		c.crashLeader()
 		began := time.Now()
 		publisher.Conn.Expect(0, amqp091.ConnectionUnblockedID)
-		if publisher.Settled(1, 1); time.Since(began) > 2*time.Second {
+		publisher.Settled(1, 1)
+		if time.Since(began) > 2*time.Second {
 			t.Errorf("the publish waited another %v", time.Since(began))
 		}
 	}, u.configure)

@@ -59,7 +59,8 @@ func TestUncommittedAcknowledgementDoesNotTimeOut(t *testing.T) {
 			t.Helper()
 			ch.Nothing(3 * time.Second)
 			rows, err := c.leader().Broker().Channels()
-			if c.check(err); rows[0].Held != 2 || rows[0].Unacked != 0 {
+			c.check(err)
+			if rows[0].Held != 2 || rows[0].Unacked != 0 {
 				t.Fatalf("%d deliveries are uncommitted and %d unacknowledged, want 2 and 0", rows[0].Held, rows[0].Unacked)
 			}
 		}

@@ -28,7 +28,8 @@ func (c *testCluster) awaitSessions(n int) {
 	if waited := time.Since(began); waited > 2*time.Second {
 		c.t.Errorf("it took %v until there were %d sessions", waited, n)
 	}
-	if c.pass(time.Second); !exact() {
+	c.pass(time.Second)
+	if !exact() {
 		c.t.Errorf("the number of sessions changed from %d", n)
 	}
 }

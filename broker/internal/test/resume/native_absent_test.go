@@ -58,17 +58,20 @@ func TestAbsentClientDelaysOnlyItsQueues(t *testing.T) {
 		absent.disappear(change, 16*time.Second, func() {
 			began := time.Now()
 			other.send("former", "m", nil)
-			if c.next(former, "m"); time.Since(began) > 300*time.Millisecond {
+			c.next(former, "m")
+			if time.Since(began) > 300*time.Millisecond {
 				t.Errorf("a queue that the client no longer consumed was delayed by %v", time.Since(began))
 			}
 			d := c.next(shared, "0")
 			if delay := time.Since(began); delay < time.Second || delay > 2*time.Second || !d.Redelivered || d.Attempt != 1 {
 				t.Errorf("after %v, got attempt %d with redelivered %t; want 1 to 2 s, 1 and true", delay, d.Attempt, d.Redelivered)
 			}
-			if c.pass(14*time.Second - time.Since(began)); !c.hasQueue("private") {
+			c.pass(14*time.Second - time.Since(began))
+			if !c.hasQueue("private") {
 				t.Error("the exclusive queue lasted less than 14 s")
 			}
-			if c.pass(1100 * time.Millisecond); c.hasQueue("private") {
+			c.pass(1100 * time.Millisecond)
+			if c.hasQueue("private") {
 				t.Error("the exclusive queue lasted over 15 s")
 			}
 		})
@@ -236,7 +239,8 @@ func TestAbsentClientDelaysNoDeadLetterForLong(t *testing.T) {
 		absent.consume("private", client.ConsumeOptions{})
 		absent.disappear(c.failOver, 5*time.Second, func() {
 			other.send("private", "m", nil)
-			if c.pass(3 * time.Second); c.messages("expired") != 1 {
+			c.pass(3 * time.Second)
+			if c.messages("expired") != 1 {
 				t.Error("the message was not dead-lettered after 3 s")
 			}
 		})

@@ -116,7 +116,8 @@ func TestOnlyItsOwnClientResumesASession(t *testing.T) {
 			r, ok := c.connectRaw(user, report)
 			r.send(&native.Get{Head: native.Head{Channel: 1}, Queue: "private"})
 			var got native.GetOK
-			if r.expect(native.TypeGet.Response(), &got); ok.Resumed || got.Code != native.ResourceLocked {
+			r.expect(native.TypeGet.Response(), &got)
+			if ok.Resumed || got.Code != native.ResourceLocked {
 				t.Errorf("%s with secret %s: resumed is %t, and a get gives %d; want false and 405", user, report.Secret, ok.Resumed, got.Code)
 			}
 		}

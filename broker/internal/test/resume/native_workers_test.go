@@ -200,7 +200,8 @@ func TestStoppedWorkersFailNoJob(t *testing.T) {
 						stops = append(stops, worker.work("jobs", client.HandleOptions{}, jobs, 400*time.Millisecond), worker.close)
 					}
 					before := len(jobs.list())
-					if c.pass(time.Second); len(jobs.list()) < before+4 {
+					c.pass(time.Second)
+					if len(jobs.list()) < before+4 {
 						t.Errorf("deployment %d started %d jobs in a second, want at least 4", deployment, len(jobs.list())-before)
 					}
 					if deployment == 2 {

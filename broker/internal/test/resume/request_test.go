@@ -262,7 +262,8 @@ func TestInterruptedRequestsTakeEffectOnce(t *testing.T) {
 			ch.Exchange(name, "fanout")
 		}
 		for name, r := range interruptedRequests {
-			if channels[name].Fill(name, "1", "2"); r.prepare != nil {
+			channels[name].Fill(name, "1", "2")
+			if r.prepare != nil {
 				r.prepare(channels[name], name)
 			}
 		}

@@ -186,7 +186,8 @@ func TestLargeMessagesDoNotDelayOtherSessions(t *testing.T) {
 		}
 		began := time.Now()
 		other.Consume("small", "")
-		if other.Deliver(); time.Since(began) > 200*time.Millisecond {
+		other.Deliver()
+		if time.Since(began) > 200*time.Millisecond {
 			t.Errorf("a small message waited %v for the large ones", time.Since(began))
 		}
 		for _, ch := range large {

@@ -65,7 +65,8 @@ func (c *testCluster) expectCursor(offset uint64) {
 		return cursor.Next - 1
 	}
 	c.await(fmt.Sprint("the cursor to reach offset ", offset), func() bool { return current() >= offset })
-	if c.pass(aWhile); current() != offset {
+	c.pass(aWhile)
+	if current() != offset {
 		c.t.Fatalf("the cursor is at offset %d, want %d", current(), offset)
 	}
 }

@@ -90,7 +90,8 @@ func holdSubscribers(b *testing.B, count int) {
 				}
 			})
 		}
-		if all.Wait(); b.Failed() {
+		all.Wait()
+		if b.Failed() {
 			b.FailNow()
 		}
 	}

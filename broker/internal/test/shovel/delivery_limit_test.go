@@ -44,13 +44,15 @@ func (r *route) expectEach(want []string, first int, pause func()) {
 	for last := time.Now(); len(want) > 0; {
 		d := r.to.Get("out", true)
 		if d == nil {
-			if advance(50 * time.Millisecond); time.Since(last) > 20*time.Second {
+			advance(50 * time.Millisecond)
+			if time.Since(last) > 20*time.Second {
 				r.t.Fatalf("%d messages are missing: %.4q", len(want), want)
 			}
 			continue
 		}
 		want = slices.DeleteFunc(want, func(body string) bool { return body == d.Text() })
-		if first--; first >= 0 {
+		first--
+		if first >= 0 {
 			pause()
 		}
 		last = time.Now()

@@ -44,7 +44,8 @@ func (r *route) failOver() {
 	leader, followers := r.home.Roles()
 	r.home.crash(leader)
 	r.home.api = r.home.Client("admin", followers[0]).As(webtest.Root)
-	if r.reconnect(); r.fromURI == "amqp://" {
+	r.reconnect()
+	if r.fromURI == "amqp://" {
 		r.from = r.home.channel()
 	}
 }

@@ -120,7 +120,8 @@ func (l *commandLine) check(c command) error {
 		if strings.Contains(word, "--") {
 			continue
 		}
-		if most++; strings.Contains(word, "...") {
+		most++
+		if strings.Contains(word, "...") {
 			most = math.MaxInt
 		}
 		if word[0] != '[' {

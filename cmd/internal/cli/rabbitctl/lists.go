@@ -154,7 +154,8 @@ func (l listing) print(c *call, rows []object, err error) error {
 			row[name] = row[fields[name]]
 		}
 	}
-	if c.printRows(chosen, rows); len(rows) == 0 && !l.streamed && !c.isJSON() {
+	c.printRows(chosen, rows)
+	if len(rows) == 0 && !l.streamed && !c.isJSON() {
 		c.line("")
 	}
 	return nil

@@ -66,7 +66,8 @@ func (f *File) CommitAs(path string) error {
 // Write appends to the new content.
 func (f *File) Write(b []byte) (int, error) {
 	n, err := f.temporary.Write(b)
-	if f.unsynced += n; err == nil && f.unsynced >= syncBytes {
+	f.unsynced += n
+	if err == nil && f.unsynced >= syncBytes {
 		f.unsynced, err = 0, f.temporary.Sync()
 	}
 	return n, err

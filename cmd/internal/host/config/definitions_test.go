@@ -10,7 +10,8 @@ func TestChosenGuestIsKept(t *testing.T) {
 	if !keeps("--default-user", "guest") || !keeps("--config", write(t, "a.toml", "default-password = 'guest'")) {
 		t.Error("a flag or the settings file does not keep guest")
 	}
-	if t.Setenv("WARREN_DEFAULT_USER", "guest"); !keeps() {
+	t.Setenv("WARREN_DEFAULT_USER", "guest")
+	if !keeps() {
 		t.Error("a variable does not keep guest")
 	}
 }

@@ -57,7 +57,8 @@ func TestAccessSettings(t *testing.T) {
 	} {
 		var c check
 		bad.EventAccess = cmp.Or(bad.EventAccess, "monitoring")
-		if bad.checkAccess(&c); len(c.problems) != 1 || !strings.Contains(c.problems[0], flag) {
+		bad.checkAccess(&c)
+		if len(c.problems) != 1 || !strings.Contains(c.problems[0], flag) {
 			t.Errorf("got problems %q, want one that contains %q", c.problems, flag)
 		}
 	}

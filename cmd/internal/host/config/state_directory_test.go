@@ -75,7 +75,8 @@ func TestServiceSettingsImplyItsDataDir(t *testing.T) {
 	for want, args := range map[string][]string{serviceDataDir: {"--config", packaged}, "./warren-data": {"--config", other},
 		"chosen": {"--config", packaged, "--data-dir", "chosen"}} {
 		s := parse(t, args...)
-		if s.assumeService(packaged); s.DataDir != want {
+		s.assumeService(packaged)
+		if s.DataDir != want {
 			t.Errorf("%q: got %q, want %q", args, s.DataDir, want)
 		}
 	}

@@ -30,7 +30,8 @@ func TestWrongServicePasswordIsSentToOneServer(t *testing.T) {
 	results := LDAP(t.Context(), server.LDAP{Servers: slices.Repeat([]string{"ldap://" + listener.Addr().String()}, 3),
 		Plaintext: true, BindDN: "cn=warren", BindPassword: "wrong", UserBase: "o=x", Timeout: time.Minute})
 	_ = listener.Close()
-	if serving.Wait(); binds != 1 || len(results) != 3 || results[0].Status != diagnosis.Fail || results[2].Status != diagnosis.Skipped {
+	serving.Wait()
+	if binds != 1 || len(results) != 3 || results[0].Status != diagnosis.Fail || results[2].Status != diagnosis.Skipped {
 		t.Errorf("got %d binds and %v", binds, results)
 	}
 }

@@ -56,9 +56,10 @@ func (s *supervisor) run(ctx context.Context) error {
 func (s *supervisor) keepRunning(m *node, r *restarts) error {
 	if m.Ended() {
 		how := m.running.ProcessState.String()
+		r.failures++
 		if status, _ := m.Await(stopTimeout); status <= 0 || time.Since(r.due) > stableAfter {
 			r.failures = 0
-		} else if r.failures++; r.failures == maxFailures {
+		} else if r.failures == maxFailures {
 			return fmt.Errorf("gave up after %d failed restarts: %w", maxFailures, m.ExitError())
 		}
 		r.due = time.Now().Add(s.delay)

@@ -98,7 +98,8 @@ func TestUnsureValuesGrantNothing(t *testing.T) {
 			t.Errorf("%s: convert-config does not refuse %s:\n%s", c.text, c.key, got)
 		}
 		got := site.translate(t, RabbitMQServer, data)
-		if expect(t, c.text, got, "the node runs without this value"); strings.Contains(got, "GRANT") {
+		expect(t, c.text, got, "the node runs without this value")
+		if strings.Contains(got, "GRANT") {
 			t.Errorf("%s: a node with data uses the value:\n%s", c.text, got)
 		}
 	}

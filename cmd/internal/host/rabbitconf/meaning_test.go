@@ -35,7 +35,8 @@ func TestInvalidValuesOfFormerlyIgnoredKeysOnlyWarn(t *testing.T) {
 		"default_policies.operator.a.queue_pattern = (\ndefault_policies.operator.a.max_length = 1": "vhost-defaults",
 	} {
 		got := files{"rabbitmq.conf": text}.translate(t, RabbitMQServer)
-		if expect(t, text, got, "the node runs without this setting"); strings.Contains(got, flag+"=") {
+		expect(t, text, got, "the node runs without this setting")
+		if strings.Contains(got, flag+"=") {
 			t.Errorf("%q sets --%s", text, flag)
 		}
 	}

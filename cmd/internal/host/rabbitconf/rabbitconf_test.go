@@ -237,7 +237,8 @@ func FuzzConfig(f *testing.F) {
 			if e.key == "" {
 				continue
 			}
-			if c.put(e); isKey(e.key) && !strings.Contains(e.value, "'") {
+			c.put(e)
+			if isKey(e.key) && !strings.Contains(e.value, "'") {
 				again, err := parse("f", e.key+" = '"+e.value+"' # comment")
 				if !slices.Equal(again, []entry{{e.key, e.value, "f:1"}}) {
 					t.Fatalf("%q became %q: %v", e, again, err)

@@ -124,7 +124,8 @@ func parseAssignments(file, text string, env map[string]string) (map[string]stri
 			fallback = shortHostName()
 		}
 		value := cmp.Or(assigned[name], env[name], fallback)
-		if work += len(value); work > maxBytes || !isWord(name, "") {
+		work += len(value)
+		if work > maxBytes || !isWord(name, "") {
 			work = maxBytes + 1
 			return ""
 		}

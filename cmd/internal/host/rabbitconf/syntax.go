@@ -130,7 +130,8 @@ type expander struct {
 }
 
 func (x *expander) expand(value string, depth int) (string, error) {
-	if x.work += len(value); depth > maxReferenceDepth || x.work > 4*maxBytes {
+	x.work += len(value)
+	if depth > maxReferenceDepth || x.work > 4*maxBytes {
 		return "", errors.New("its references are circular or too large")
 	}
 	var out strings.Builder
@@ -148,8 +149,11 @@ func (x *expander) expand(value string, depth int) (string, error) {
 			}
 		} else if !set {
 			return "", fmt.Errorf("the environment variable %.60q is not set", name)
-		} else if x.work += len(text); x.work > 4*maxBytes {
-			return "", errors.New("its references are too large")
+		} else {
+			x.work += len(text)
+			if x.work > 4*maxBytes {
+				return "", errors.New("its references are too large")
+			}
 		}
 		out.WriteString(before + text)
 		value = after

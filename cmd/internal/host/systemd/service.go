@@ -76,7 +76,8 @@ func (r *reporter) run(ctx context.Context) {
 	for {
 		check, cancel := context.WithTimeout(ctx, checkTimeout)
 		state := r.State(check)
-		if cancel(); ctx.Err() != nil {
+		cancel()
+		if ctx.Err() != nil {
 			return
 		}
 		r.report(state)

@@ -253,7 +253,8 @@ func (u *upload) Read(b []byte) (int, error) {
 		u.allow(u.limit)
 	}
 	if err == io.EOF {
-		if u.state.CompareAndSwap(uploading, uploaded); u.state.Load() == abandoned {
+		u.state.CompareAndSwap(uploading, uploaded)
+		if u.state.Load() == abandoned {
 			return 0, context.Canceled
 		}
 	}

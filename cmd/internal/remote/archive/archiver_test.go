@@ -192,7 +192,8 @@ func TestGapBeginsANewChain(t *testing.T) {
 					t.Fatal("the gap was not noticed, or the new chain has not begun")
 				}
 				w.traffic(60)
-				if w.expectNewest(); w.archiver.spool.view().Chain == first {
+				w.expectNewest()
+				if w.archiver.spool.view().Chain == first {
 					t.Error("the chain continues")
 				}
 			})
@@ -206,7 +207,8 @@ func TestRunningArchiverNoticesALostBase(t *testing.T) {
 		w.start()
 		w.set(func() { w.baseDelay = 30 * time.Second })
 		must(t, w.store.Delete(t.Context(), w.list()[0].bases[0].name()))
-		if w.wait(baseCheckInterval + time.Second); w.archiver.Age() < time.Hour {
+		w.wait(baseCheckInterval + time.Second)
+		if w.archiver.Age() < time.Hour {
 			t.Errorf("the age is %v, although nothing can be restored", w.archiver.Age())
 		}
 		w.wait(time.Minute)
@@ -226,7 +228,8 @@ func TestLogOfAFailedFirstBaseIsPruned(t *testing.T) {
 		w.baseDelay = 0
 		w.start()
 		w.expectNewest()
-		if w.expectIntact(1); w.list()[0].logs[0].sequence == 1 {
+		w.expectIntact(1)
+		if w.list()[0].logs[0].sequence == 1 {
 			t.Error("the first base did not fail")
 		}
 	})
@@ -263,7 +266,8 @@ func TestLogIsReadDuringASlowBase(t *testing.T) {
 		w.start()
 		early := w.traffic(20)[3]
 		w.compact()
-		if w.refuse(Target{}, "has not been uploaded yet"); w.archiver.Age() < 20*time.Second {
+		w.refuse(Target{}, "has not been uploaded yet")
+		if w.archiver.Age() < 20*time.Second {
 			t.Error("a log without its base counts as archived")
 		}
 		w.traffic(10)

@@ -53,7 +53,8 @@ func TestLargeEntriesEndObjectsEarly(t *testing.T) {
 		for range 40 {
 			w.publish(strings.Repeat("x", 1<<20))
 		}
-		if w.wait(time.Second); len(w.list()[0].logs) != 3 {
+		w.wait(time.Second)
+		if len(w.list()[0].logs) != 3 {
 			t.Errorf("got %q", w.store.names())
 		}
 		w.expectNewest()
@@ -247,7 +248,8 @@ func TestStandby(t *testing.T) {
 			last = settle()
 			expect(s.Follow(t.Context()), last)
 		}
-		if expect(s.CatchUp(t.Context()), last); s.player != first {
+		expect(s.CatchUp(t.Context()), last)
+		if s.player != first {
 			t.Error("a base was loaded without need")
 		}
 

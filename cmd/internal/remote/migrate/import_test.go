@@ -43,7 +43,8 @@ func TestImportAfterALostResponseUndoesNoDeletion(t *testing.T) {
 
 	from.put(userBody("p", ""), "users", "early")
 	update("GET /api/whoami") // the import is not sent
-	if update(""); to.get("users", "early") == nil {
+	update("")
+	if to.get("users", "early") == nil {
 		t.Error("an import that was never sent has not been repeated")
 	}
 

@@ -70,7 +70,8 @@ func TestDeadLettersThatWaitAtTheSourceAreLeft(t *testing.T) {
 	must(t, d.Reject(false))
 	await(t, "the dead letter", func() bool { return string(from.get("queues", "/", "jobs")["messages_dlx"]) == "1" })
 	_, result := migrate(t, o)
-	if wantLeft(t, result, "jobs", 1, "dead-letter"); result.Complete {
+	wantLeft(t, result, "jobs", 1, "dead-letter")
+	if result.Complete {
 		t.Error("the migration counts as complete")
 	}
 }

@@ -124,7 +124,8 @@ func (c *counter) measure(ctx context.Context, vhost string, names []string, dep
 			if err == nil {
 				d.compared, err = conn.read(ctx, names[i], e, d.compare)
 			}
-			switch silence.Stop(); {
+			silence.Stop()
+			switch {
 			case err == nil:
 				d.extent = e
 			case conn.IsClosed() || ctx.Err() != nil:

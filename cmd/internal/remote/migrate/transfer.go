@@ -225,7 +225,8 @@ func (t *transfer) observe(ctx context.Context) error {
 	for _, k := range t.active {
 		id := k.from.queueID
 		t.progress.Left -= k.left()
-		if k.setDepth(depths[id]); k.shifted {
+		k.setDepth(depths[id])
+		if k.shifted {
 			t.notices.once(id.String() + ": other messages have entered it in Warren, so offsets can differ from the source's")
 		}
 		moved := k.turn.observe(time.Now(), statuses[shovelFor(id)], k.depth)

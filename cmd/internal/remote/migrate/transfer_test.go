@@ -208,7 +208,8 @@ func TestMessagesOfARemovedShovelAreCounted(t *testing.T) {
 	})
 	result, err := m.Run(t.Context(), new(recorder))
 	must(t, err)
-	if wantLeft(t, result, "jobs", 1, "is full"); result.Complete {
+	wantLeft(t, result, "jobs", 1, "is full")
+	if result.Complete {
 		t.Errorf("got %+v", result)
 	}
 }
@@ -276,7 +277,8 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		o.AMQP, _ = ParseAMQPURL(c.amqp)
 		o.Vhosts = strings.Fields(c.vhost)
 		_, err := Prepare(t.Context(), o)
-		if wantError(t, err, c.want); strings.Contains(fmt.Sprint(err), "hunter2") {
+		wantError(t, err, c.want)
+		if strings.Contains(fmt.Sprint(err), "hunter2") {
 			t.Errorf("the password is in %v", err)
 		}
 	}

@@ -38,7 +38,8 @@ func TestDir(t *testing.T) {
 		t.Helper()
 		var got []string
 		must(t, d.List(ctx, prefix, after, func(e Entry) { got = append(got, e.Name) }))
-		if slices.Sort(got); !slices.Equal(got, want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -91,7 +92,8 @@ func TestOnlyIAMContactsTheMetadataService(t *testing.T) {
 	})
 	var requests atomic.Int32
 	metadata := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if requests.Add(1); strings.HasSuffix(r.URL.Path, "/archiver") {
+		requests.Add(1)
+		if strings.HasSuffix(r.URL.Path, "/archiver") {
 			fmt.Fprint(w, `{"Code":"Success","AccessKeyId":"role","SecretAccessKey":"s","Token":"t","Expiration":"2999-01-01T00:00:00Z"}`)
 		} else {
 			fmt.Fprint(w, "archiver")

@@ -63,7 +63,8 @@ type download struct {
 func (s *s3) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	d := &download{store: s, name: name}
 	d.ctx, d.cancel = context.WithCancel(ctx)
-	if d.connect(); d.err != nil {
+	d.connect()
+	if d.err != nil {
 		d.cancel()
 		return nil, d.err
 	}

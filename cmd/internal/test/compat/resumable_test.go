@@ -120,7 +120,8 @@ func TestLogsHoldSteps(t *testing.T) {
 		m := fsm.New(fsm.Options{Observer: &steps})
 		for index := uint64(1); index <= last; index++ {
 			var entry raft.Log
-			if check(t, log.GetLog(index, &entry)); entry.Type == raft.LogCommand {
+			check(t, log.GetLog(index, &entry))
+			if entry.Type == raft.LogCommand {
 				_, err := m.Apply(entry.Index, entry.Term, entry.Data)
 				check(t, err)
 			}

@@ -23,7 +23,8 @@ func (c *cluster) fallBehind(queue string) {
 	running.Go(func() {
 		for n, tick := 1, time.Tick(100*time.Millisecond); ctx.Err() == nil; n++ {
 			_ = ch.PublishWithContext(ctx, "", queue, false, false, amqp.Publishing{}) // a failure shows on the pages
-			if <-tick; n%10 == 0 {
+			<-tick
+			if n%10 == 0 {
 				select {
 				case d := <-deliveries:
 					_ = d.Ack(false)

@@ -81,7 +81,8 @@ func BenchmarkOpenConsole(b *testing.B) {
 		<-end
 		used, elapsed := (c.cpuTime() - before).Seconds(), time.Since(start).Seconds()
 		polls, err := strconv.ParseFloat(tab.eval(countPolls), 64)
-		if must(b, err); (polls == 0) != (v == none) {
+		must(b, err)
+		if (polls == 0) != (v == none) {
 			b.Fatalf("%s polled %v times in %v", v.name, polls, *benchWindow)
 		}
 		v.idleCores, v.pollRate = append(v.idleCores, used/elapsed), append(v.pollRate, polls/elapsed)

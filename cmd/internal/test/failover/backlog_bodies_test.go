@@ -136,7 +136,8 @@ func (c *cluster) thinOut(q *checkedQueue, step int) (left int) {
 		if number%step != 0 {
 			c.check(d.AckAsync())
 		}
-		if number++; number == q.published {
+		number++
+		if number == q.published {
 			break
 		}
 	}

@@ -55,7 +55,8 @@ func (c *cluster) publishBacklog(ctx context.Context, queue string, messages, si
 		}
 		now := time.Now()
 		slowest, last = max(slowest, now.Sub(last)), now
-		if n++; n%(messages/parts) == 0 {
+		n++
+		if n%(messages/parts) == 0 {
 			rates = append(rates, float64(messages/parts)/now.Sub(began).Seconds())
 			began = now
 		}
@@ -132,7 +133,8 @@ func (k *drain) record(m message) error {
 		return fmt.Errorf("message %d was delivered twice or never published", m.number)
 	}
 	k.seen[m.number] = true
-	if k.left--; k.left == 0 {
+	k.left--
+	if k.left == 0 {
 		close(k.done)
 	}
 	return nil

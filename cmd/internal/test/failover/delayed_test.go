@@ -80,7 +80,8 @@ func (d *delayedMessages) consume(ctx context.Context, t *testing.T, consumer *c
 		case d.first[m.number].CompareAndSwap(0, d.now()):
 			d.arrived.Add(1)
 		default:
-			if d.redelivered.Add(1); !delivery.Redelivered {
+			d.redelivered.Add(1)
+			if !delivery.Redelivered {
 				d.unmarked.Add(1)
 			}
 		}

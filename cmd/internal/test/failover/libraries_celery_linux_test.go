@@ -207,7 +207,8 @@ func (r *celeryRecipe) startWorker(line string, first *node) (kill func()) {
 		_ = cmd.Wait()
 	})
 	r.t.Cleanup(func() {
-		if kill(); r.t.Failed() {
+		kill()
+		if r.t.Failed() {
 			r.t.Logf("%s:\n%s", line, &log)
 		}
 	})
@@ -245,7 +246,8 @@ func (r *celeryRecipe) events(kind string) (list []celeryEvent) {
 	r.check(err)
 	for line := range bytes.Lines(text[:bytes.LastIndexByte(text, '\n')+1]) {
 		var e celeryEvent
-		if r.check(json.Unmarshal(line, &e)); e.Kind == kind {
+		r.check(json.Unmarshal(line, &e))
+		if e.Kind == kind {
 			list = append(list, e)
 		}
 	}

@@ -59,7 +59,8 @@ func TestLeaderIsKilledDuringMove(t *testing.T) {
 	steps := 0
 	moving, stop := context.WithCancel(t.Context())
 	tally, err = conn.Move(moving, client.Move{Queue: "to", Target: native.MoveToQueue, To: "from"}, func(client.Tally) {
-		if steps++; steps == 1 {
+		steps++
+		if steps == 1 {
 			time.AfterFunc(time.Millisecond, stop) // cancel while the next batch is being moved
 			return
 		}

@@ -69,7 +69,8 @@ func (c *cluster) contentsUpTo(queue string, index uint64) (q queueContents) {
 			digest.Write([]byte(d.MessageID))
 			digest.Write(d.Body)
 		}
-		if left--; left == 0 {
+		left--
+		if left == 0 {
 			break
 		}
 	}
@@ -187,7 +188,8 @@ func TestOnlineBackupBesideW2(t *testing.T) {
 		alone, beside = alone+without, beside+with
 	}
 	report()
-	if t.Logf("w2 keeps %.0f%% of its rate", 100*beside/alone); *long && beside < 0.7*alone {
+	t.Logf("w2 keeps %.0f%% of its rate", 100*beside/alone)
+	if *long && beside < 0.7*alone {
 		t.Error("want at least 70%")
 	}
 }

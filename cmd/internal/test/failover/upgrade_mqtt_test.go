@@ -96,7 +96,8 @@ func (s *mqttSessions) publish(n *node, payload string) *mqtttest.Client {
 	c := s.connect(n, payload, false)
 	for _, m := range mqttTopics {
 		m.Payload = []byte(payload)
-		switch c.Send(mqtt.Packet{Type: mqtt.Publish, ID: 1, Message: m}); m.QoS {
+		c.Send(mqtt.Packet{Type: mqtt.Publish, ID: 1, Message: m})
+		switch m.QoS {
 		case 1:
 			c.Expect(mqtt.Puback)
 		case 2:

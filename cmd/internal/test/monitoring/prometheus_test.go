@@ -169,7 +169,8 @@ func (p prometheus) awaitAlerts(t *testing.T, want ...string) {
 				}
 			}
 		}
-		if slices.Sort(got); !slices.Equal(got, want) {
+		slices.Sort(got)
+		if !slices.Equal(got, want) {
 			return fmt.Errorf("the active alerts are %q, want %q", got, want)
 		}
 		return nil

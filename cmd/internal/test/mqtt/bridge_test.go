@@ -29,7 +29,8 @@ func (c cluster) startMosquitto(settings string) string {
 	c.check(os.WriteFile(filepath.Join(p.Dir, "config"), config, 0o600))
 	c.check(p.Start())
 	c.Cleanup(func() {
-		if localcluster.Stop(p); c.Failed() {
+		localcluster.Stop(p)
+		if c.Failed() {
 			c.Log(p.ExitError())
 		}
 	})

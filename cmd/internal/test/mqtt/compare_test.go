@@ -93,7 +93,8 @@ func (c cluster) newSide(seed uint64, addresses ...string) *side {
 func (b *side) take(s step) string {
 	var out strings.Builder
 	b.backlogs[s.client].noteChange(&s)
-	if b.steps++; b.reference != nil {
+	b.steps++
+	if b.reference != nil {
 		b.reference.publishWillAtTakeover(s)
 		defer b.reference.replaceOptions(s)
 	}
@@ -138,7 +139,10 @@ func (x *connection) collect(marker string) (got []delivery) {
 		p := x.receive()
 		if p.Topic != x.markerTopic() {
 			got = append(got, deliveryOf(p))
-		} else if x.acknowledge(p.QoS, p.ID); string(p.Payload) == marker {
+			continue
+		}
+		x.acknowledge(p.QoS, p.ID)
+		if string(p.Payload) == marker {
 			missing--
 		}
 	}
@@ -170,7 +174,8 @@ func (b *side) disconnect(client int, last mqtt.Packet) {
 	} else {
 		b.c.check(x.socket.CloseWrite())
 	}
-	if x.awaitClose(); last.Type != mqtt.Disconnect || last.Reason != mqtt.Success {
+	x.awaitClose()
+	if last.Type != mqtt.Disconnect || last.Reason != mqtt.Success {
 		b.awaitWill(x)
 	}
 }

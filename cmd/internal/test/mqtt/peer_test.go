@@ -74,7 +74,8 @@ func (p *peer) await(kind mqtt.Type, id uint16) mqtt.Packet {
 func (p *peer) request(packet mqtt.Packet) []mqtt.Reason {
 	p.lastID++
 	packet.ID = p.lastID
-	switch p.send(packet); {
+	p.send(packet)
+	switch {
 	case packet.Type == mqtt.Subscribe:
 		return p.await(mqtt.Suback, packet.ID).Reasons
 	case packet.Type == mqtt.Unsubscribe:

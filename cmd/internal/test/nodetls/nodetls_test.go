@@ -53,7 +53,8 @@ func startLoad(t *testing.T, nodes []*node) *load {
 			}
 			ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 			_, err := l.channel.Publish(ctx, "", loadQueue.Name, client.Message{Body: []byte("body")})
-			if cancel(); err != nil {
+			cancel()
+			if err != nil {
 				t.Error(err)
 				return
 			}

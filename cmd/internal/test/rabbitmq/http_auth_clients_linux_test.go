@@ -137,7 +137,8 @@ func (c *serviceClient) request(method, path, body string) string {
 	must(c.t, err)
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
-	if must(c.t, err); path != "whoami" {
+	must(c.t, err)
+	if path != "whoami" {
 		text = nil
 	}
 	return strings.TrimSpace(fmt.Sprint(answer.StatusCode, " ", response{body: string(text)}.fields("tags")))

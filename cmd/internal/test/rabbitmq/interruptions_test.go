@@ -208,7 +208,8 @@ func testReleasedLinkQueue(t *testing.T, rabbit *broker) {
 		l.down.awaitLink("running", "")
 		l.pass(t, 50, 100)
 	}
-	if l.warren.awaitProblem(t, warning, false); warned() != "" {
+	l.warren.awaitProblem(t, warning, false)
+	if warned() != "" {
 		t.Errorf("got the warning %q", warned())
 	}
 }

@@ -153,7 +153,8 @@ func testMigration(t *testing.T, rabbit *broker) {
 	duplicates := 0
 	for _, b := range backlogs() {
 		n := b.verify(t, w.channel(t, "app", "secret of app", b.vhost))
-		if duplicates += n; n > window {
+		duplicates += n
+		if n > window {
 			t.Errorf("%s has %d duplicates, more than the window of %d", b.name, n, window)
 		}
 		q, err := rabbit.channel(t, "guest", "guest", b.vhost).QueueDeclarePassive(b.name, false, false, false, false, nil)

@@ -95,7 +95,8 @@ func (n *siteNode) publish(url, queue string, count, size int) string {
 func (n *siteNode) drain(url, queue string) string {
 	for count, ch := 0, n.channel(url); ; count++ {
 		_, found, err := ch.Get(queue, true)
-		if must(n.t, err); !found {
+		must(n.t, err)
+		if !found {
 			return fmt.Sprint(count, " ")
 		}
 	}
@@ -240,7 +241,8 @@ func (c mqttClient) exchange(kind byte, body string) (kinds string) {
 		if err != nil || packet[0] == 0x20 && packet[3] != 0 {
 			return kinds + "closed "
 		}
-		if kinds += fmt.Sprintf("%x ", packet[0]); packet[0]>>4 != 3 {
+		kinds += fmt.Sprintf("%x ", packet[0])
+		if packet[0]>>4 != 3 {
 			return kinds
 		}
 	}

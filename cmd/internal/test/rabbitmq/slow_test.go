@@ -105,7 +105,8 @@ func readSlowly(t *testing.T, rabbit *broker, w *warren, vhost string, count int
 		outlastSendTimeout(t, rabbit)
 		await(t, "a message", func() bool {
 			d, ok, err := ch.Get("jobs", true)
-			if must(t, err); ok {
+			must(t, err)
+			if ok {
 				got = append(got, d.MessageId)
 			}
 			return ok
@@ -146,7 +147,8 @@ func testSlowShovel(t *testing.T, rabbit *broker) {
 		"dest-uri": "amqp:///slow%%20shovel", "dest-queue": "jobs"}}`, rabbit.amqp), "parameters", "shovel", vhost, "slow")
 	readSlowly(t, rabbit, w, vhost, small+largeCount)
 	var status struct{ State, Reason string }
-	if must(t, w.api.Get(t.Context(), adminapi.Path("shovels", "vhost", vhost, "slow"), &status)); status.State != "running" {
+	must(t, w.api.Get(t.Context(), adminapi.Path("shovels", "vhost", vhost, "slow"), &status))
+	if status.State != "running" {
 		t.Errorf("status %+v", status)
 	}
 }

@@ -80,7 +80,8 @@ func testStreamSegments(t *testing.T, rabbit *broker) {
 		appendNumbered(t, ch, "", "log", n, n+1)
 	}
 	output := w.run(t, 0, "migrate", "--from", "http://guest:guest@"+rabbit.http, "--only-vhost", vhost, "--yes")
-	if wantText(t, output, "moved 40 messages"); strings.Contains(output, "compressed") {
+	wantText(t, output, "moved 40 messages")
+	if strings.Contains(output, "compressed") {
 		t.Errorf("a source without the stream plugin gets a warning of compression:\n%s", output)
 	}
 	copied := replayUntil(t, w.channel(t, "guest", "guest", vhost), "log", count-1)
@@ -139,7 +140,8 @@ func publishEntries(t *testing.T, address, vhost, stream string, entries [][]byt
 			}
 			must(t, binary.Read(c, binary.BigEndian, &head))
 			_, err := io.CopyN(io.Discard, c, int64(head.Size)-2)
-			if must(t, err); head.Key != want {
+			must(t, err)
+			if head.Key != want {
 				t.Fatalf("command %d got the answer %#x, want %#x", key, head.Key, want)
 			}
 		}

@@ -38,6 +38,27 @@ func TestCommentsAreWrapped(t *testing.T) {
 	}
 }
 
+// A statement in front of a condition is easy to overlook, unless it sets what the condition tests.
+func TestOneStatementOnALine(t *testing.T) {
+	for _, s := range sources(t) {
+		for n := range ast.Preorder(s.file) {
+			var first ast.Stmt
+			switch n := n.(type) {
+			case *ast.IfStmt:
+				first = n.Init
+			case *ast.SwitchStmt:
+				first = n.Init
+			case *ast.TypeSwitchStmt:
+				first = n.Init
+			}
+			a, assigns := first.(*ast.AssignStmt)
+			if first != nil && !(assigns && (a.Tok == token.DEFINE || a.Tok == token.ASSIGN)) {
+				t.Errorf("%s: put the call or increment on a line of its own", s.set.Position(first.Pos()))
+			}
+		}
+	}
+}
+
 func TestPackagesAreDocumented(t *testing.T) {
 	documented := map[string]bool{}
 	for _, s := range sources(t) {

@@ -97,7 +97,8 @@ func (c *amqpConsumer) Consume(ctx context.Context, handle func([]byte, bool)) e
 		}
 		handle(d.Body, d.Redelivered)
 		last = d.DeliveryTag
-		if unacknowledged++; unacknowledged > c.prefetch/2 || c.protocol.AckEach {
+		unacknowledged++
+		if unacknowledged > c.prefetch/2 || c.protocol.AckEach {
 			acknowledge()
 			if ctx.Err() != nil {
 				return nil

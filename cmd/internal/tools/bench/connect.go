@@ -140,13 +140,15 @@ func (s *connectRun) succeeded(took time.Duration) {
 func (s *connectRun) failed(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.retries++; s.firstErr == nil {
+	s.retries++
+	if s.firstErr == nil {
 		s.firstErr = err
 	}
 	if !errors.Is(err, errRefused) {
 		return
 	}
-	if s.refusals++; s.refusals >= 2*s.o.Clients && s.opened.TotalCount() == 0 {
+	s.refusals++
+	if s.refusals >= 2*s.o.Clients && s.opened.TotalCount() == 0 {
 		s.abort(err)
 	}
 }

@@ -27,7 +27,8 @@ func (f *fakeConnector) Connect(_ context.Context, _ string, node int) (func(), 
 	f.opened.Add(1)
 	f.alive.Add(1)
 	return func() {
-		if f.alive.Add(-1); f.opened.Load() < testClients {
+		f.alive.Add(-1)
+		if f.opened.Load() < testClients {
 			f.early.Store(true)
 		}
 	}, nil

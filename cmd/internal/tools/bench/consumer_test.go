@@ -33,7 +33,8 @@ func (p stallingConsumer) Consume(ctx context.Context, handle func([]byte, bool)
 	for n := 1; ; n++ {
 		select {
 		case body := <-p.queue:
-			if handle(body, false); n == 10 {
+			handle(body, false)
+			if n == 10 {
 				time.Sleep(stall)
 			}
 		case <-ctx.Done():

@@ -68,7 +68,8 @@ func (n *nemesis) run(ctx context.Context) {
 	for poll.Sleep(ctx, n.randomDuration(50*time.Millisecond, 2*time.Second)) && n.err == nil {
 		pick := n.rand.IntN(total)
 		for _, f := range n.faults {
-			if pick -= f.weight; pick < 0 {
+			pick -= f.weight
+			if pick < 0 {
 				n.injectOne(ctx, f)
 				break
 			}

@@ -36,7 +36,8 @@ func BenchmarkSlowLeader(b *testing.B) {
 
 func measureSlowLeader(b *testing.B, s slowness) {
 	must := func(err error) {
-		if b.Helper(); err != nil {
+		b.Helper()
+		if err != nil {
 			b.Fatal(err)
 		}
 	}

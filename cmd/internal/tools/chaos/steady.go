@@ -39,7 +39,8 @@ func (m *gapMeter) observe() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := time.Now()
-	if m.count++; !m.last.IsZero() {
+	m.count++
+	if !m.last.IsZero() {
 		m.longest = max(m.longest, now.Sub(m.last))
 	}
 	m.last = now

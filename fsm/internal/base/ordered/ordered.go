@@ -181,7 +181,8 @@ func (v View[T]) Range(from, to int) iter.Seq[*T] {
 		at := from
 		for _, r := range v.runs[first:] {
 			for _, x := range r.items[len(r.items)-(r.end-at):] {
-				if at++; at > to || !yield(x) {
+				at++
+				if at > to || !yield(x) {
 					return
 				}
 			}

@@ -30,7 +30,8 @@ func (b *budget) compile(tree *syntax.Regexp) (*syntax.Prog, error) {
 		if err != nil {
 			return nil, &SyntaxError{b.text, err}
 		}
-		if b.left -= len(compiled.Inst); b.left >= 0 {
+		b.left -= len(compiled.Inst)
+		if b.left >= 0 {
 			return compiled, nil
 		}
 	}

@@ -52,7 +52,8 @@ func slowConstruct(text string) string {
 		case token == ")":
 			depth--
 		case token[0] == '(':
-			if depth++; depth > maxLargeDepth {
+			depth++
+			if depth > maxLargeDepth {
 				return fmt.Sprintf("more than %d levels of groups", maxLargeDepth)
 			}
 		}

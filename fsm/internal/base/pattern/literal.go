@@ -37,7 +37,8 @@ func asLiteral(re *syntax.Regexp) *literal {
 	}
 	open := cut(syntax.OpStar)
 	l.atEnd = cut(syntax.OpEndText) && !open
-	if cut(syntax.OpEmptyMatch); len(parts) > 0 {
+	cut(syntax.OpEmptyMatch)
+	if len(parts) > 0 {
 		return nil
 	}
 	return &l

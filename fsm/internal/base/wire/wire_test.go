@@ -48,7 +48,8 @@ func TestDecoderRejectsInvalidInput(t *testing.T) {
 		"more than 32 bits":            {"\xcf\x00\x00\x00\x01\x00\x00\x00\x00", func(d *Decoder) { d.Uint32() }},
 	} {
 		d := NewDecoder([]byte(c.input))
-		if c.read(&d); !d.Failed() {
+		c.read(&d)
+		if !d.Failed() {
 			t.Errorf("%s: decoding succeeded", name)
 		}
 		if got := d.Uint(); got != 0 {

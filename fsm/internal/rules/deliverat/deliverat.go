@@ -110,7 +110,8 @@ func (p *parser) fraction() (ms int64) {
 		if !ok {
 			return ms + remainder
 		}
-		if ms += d * unit; unit == 0 && d > 0 {
+		ms += d * unit
+		if unit == 0 && d > 0 {
 			remainder = 1
 		}
 	}

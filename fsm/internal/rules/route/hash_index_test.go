@@ -54,7 +54,8 @@ func FuzzHashKey(f *testing.F) {
 		}
 		b := new(hashed)
 		for _, h := range routers {
-			if h.Add(b, "", Destination{}); h.Choose(key, message, 0) != b {
+			h.Add(b, "", Destination{})
+			if h.Choose(key, message, 0) != b {
 				t.Fatalf("properties %q reach no binding", message)
 			}
 		}

@@ -77,7 +77,8 @@ func (t *Table) Put(vhost uint64, k Key, fields []byte, metadata int) error {
 	case t.bytes+growth > maxClusterBytes:
 		return fmt.Errorf("annotations exceed the limit of %d MiB per cluster: consume annotated messages", maxClusterBytes>>20)
 	}
-	if t.Remove(k); t.entries == nil {
+	t.Remove(k)
+	if t.entries == nil {
 		t.entries, t.vhostBytes = map[Key]*entry{}, map[uint64]int{}
 	}
 	e.hash = digest.Bytes(digest.Mix(digest.Mix(digest.SeedAnnotation, k.Queue), k.Sequence), fields)
@@ -94,14 +95,16 @@ func (t *Table) Remove(k Key) {
 	if e == nil {
 		return
 	}
-	if delete(t.entries, k); len(t.entries) == 0 {
+	delete(t.entries, k)
+	if len(t.entries) == 0 {
 		*t = Table{} // maps do not shrink
 		return
 	}
 	if moved := t.rows.Remove(e.row); moved != nil {
 		moved.row = e.row
 	}
-	if t.vhostBytes[e.vhost] -= e.size(); t.vhostBytes[e.vhost] == 0 {
+	t.vhostBytes[e.vhost] -= e.size()
+	if t.vhostBytes[e.vhost] == 0 {
 		delete(t.vhostBytes, e.vhost)
 	}
 	t.bytes -= e.size()

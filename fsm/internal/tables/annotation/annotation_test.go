@@ -25,7 +25,8 @@ func TestTotalsAreLimited(t *testing.T) {
 	}
 	put(2, 0, "64 MiB per cluster")
 	view, sum := all.View(), all.Sum()
-	if put(0, 0, "<nil>"); all.Sum() != sum {
+	put(0, 0, "<nil>")
+	if all.Sum() != sum {
 		t.Error("repeating a change altered the hash")
 	}
 	all.Remove(Key{0, 0})

@@ -30,7 +30,8 @@ func (p *Protected) Count(name string, sign int) {
 	if *p == nil {
 		*p = Protected{}
 	}
-	if (*p)[name] += sign; (*p)[name] == 0 {
+	(*p)[name] += sign
+	if (*p)[name] == 0 {
 		delete(*p, name)
 	}
 }

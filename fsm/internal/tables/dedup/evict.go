@@ -75,7 +75,8 @@ func (t *Table) prune(w *Window, limit int, now int64) {
 		if keep && w.Len() <= 2*w.owner.Messages.Len() {
 			return
 		}
-		if t.dropOldest(w); keep {
+		t.dropOldest(w)
+		if keep {
 			t.add(w, oldest)
 		}
 	}

@@ -173,7 +173,8 @@ func (t *Table) DeleteVhost(number uint64, name string) {
 	for key := range t.values {
 		if key.Vhost == number {
 			t.removeRecord(key)
-			if t.remove(key); !key.isPosition() {
+			t.remove(key)
+			if !key.isPosition() {
 				t.env.Cleared(key)
 			}
 		}

@@ -50,7 +50,8 @@ func (t *Table) openScope(vhost uint64) *scope {
 // account adds producers and runs, which may be negative, to the totals.
 func (t *Table) account(s *scope, producers, runs int) {
 	t.count, t.runs = t.count+producers, t.runs+runs
-	if s.bytes += producers*producerBytes + runs*runBytes; s.bytes > 0 {
+	s.bytes += producers*producerBytes + runs*runBytes
+	if s.bytes > 0 {
 		t.bySize.Fix(s.inHeap)
 		return
 	}

@@ -105,10 +105,12 @@ func (r *reader) divertFrame() error {
 	if err != nil {
 		return err
 	}
-	if r.diverted += uint64(len(part)); r.diverted > r.content.Size {
+	r.diverted += uint64(len(part))
+	if r.diverted > r.content.Size {
 		return errors.New("the server sent a longer body than it had announced")
 	}
-	if r.divert(part); r.diverted == r.content.Size {
+	r.divert(part)
+	if r.diverted == r.content.Size {
 		r.handler.Message(r.method, r.content.Properties, nil)
 		r.content, r.divert = amqp091.Content{}, nil
 	}

@@ -76,7 +76,8 @@ func (s *Stream) handleFrames(b []byte, large *assembler) (rest []byte, err erro
 			if size > LargeMessage {
 				return nil, fmt.Errorf("%w: a frame of %d bytes", errProtocol, size)
 			}
-			if end += int(size); end > len(b) {
+			end += int(size)
+			if end > len(b) {
 				break
 			}
 		}

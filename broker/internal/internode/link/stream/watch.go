@@ -29,13 +29,15 @@ func (s *Stream) watch(silence time.Duration) {
 			return
 		case <-timer.C:
 		}
+		quiet += interval
 		if s.tick(interval) {
 			quiet = 0
-		} else if quiet += interval; quiet >= silence {
+		} else if quiet >= silence {
 			s.end(fmt.Errorf("%w: nothing has arrived for %v", ErrSilent, silence))
 			return
 		}
-		if age += interval; age >= earlyPeriod {
+		age += interval
+		if age >= earlyPeriod {
 			interval = pingInterval
 		}
 		timer.Reset(interval)
@@ -54,9 +56,10 @@ func (s *Stream) tick(interval time.Duration) (heard bool) {
 	}
 	s.pingDue = true
 	s.wakeWriter.Signal()
+	c.quiet += interval
 	if heard {
 		c.quiet = 0
-	} else if c.quiet += interval; c.dialed && c.quiet >= connectionSilence {
+	} else if c.dialed && c.quiet >= connectionSilence {
 		s.dropLocked(c)
 	}
 	return heard

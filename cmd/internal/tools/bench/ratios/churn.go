@@ -51,7 +51,8 @@ func churn(ctx context.Context, driver bench.Connector, servers []int, clients i
 				return err
 			}
 			disconnect()
-			if connections.Add(1); time.Since(begin) >= d {
+			connections.Add(1)
+			if time.Since(begin) >= d {
 				return nil
 			}
 		}

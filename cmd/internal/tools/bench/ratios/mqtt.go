@@ -56,9 +56,13 @@ func startMQTT(ctx context.Context, s systems.System) (cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for node := 0; err == nil && node < len(c.MQTT); {
-		if _, refused := dialMQTT(ctx, c.MQTT[node], mqtt.Login{ClientID: fmt.Sprint("first", node)}); refused == nil {
+		_, refused := dialMQTT(ctx, c.MQTT[node], mqtt.Login{ClientID: fmt.Sprint("first", node)})
+		if refused == nil {
 			node++
-		} else if time.Sleep(100 * time.Millisecond); ctx.Err() != nil {
+			continue
+		}
+		time.Sleep(100 * time.Millisecond)
+		if ctx.Err() != nil {
 			c.Stop()
 			err = fmt.Errorf("%s: %w", s.Name, refused)
 		}

@@ -84,7 +84,10 @@ func (s stream) publish(ctx context.Context, count, size int) error {
 						return err
 					}
 					sent++
-				} else if confirmed++; !(<-confirms).Ack {
+					continue
+				}
+				confirmed++
+				if !(<-confirms).Ack {
 					return errors.New("the broker rejected a message or closed the channel")
 				}
 			}

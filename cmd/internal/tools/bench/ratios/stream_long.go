@@ -33,7 +33,8 @@ func onEachCluster(ctx context.Context, s settings, sample func(cluster) error) 
 			return err
 		}
 		err = sample(c)
-		if c.Stop(); err != nil {
+		c.Stop()
+		if err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
 	}

@@ -100,7 +100,8 @@ func (t *Timeline) outage(c Close) (length time.Duration, cause string) {
 		if !out {
 			continue
 		}
-		if length += outageStep; cause == "" || cause == "no leader" {
+		length += outageStep
+		if cause == "" || cause == "no leader" {
 			cause = why
 		}
 	}
