@@ -83,9 +83,6 @@ func mergeAnnotations(messages []Message, annotations [][]byte) {
 
 // annotationsSection is the state that image version 14 adds.
 type annotationsSection struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Annotations []annotation.Image // from version 19, followed by the entries of state.failures
 }
 

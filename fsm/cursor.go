@@ -156,17 +156,11 @@ func (m *Machine) Cursors(stream uint64) (list []CursorInfo) {
 // streamsSection is the state that image version 9 adds. Its encoded fields, and those of its rows, must
 // never change: see image_versions.go.
 type streamsSection struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Trimmed uint64
 	Cursors []cursorImage // sorted by number when encoded
 }
 
 type cursorImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Queue, Number uint64
 	Name          string
 	Next          uint64

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vmihailenco/msgpack/v5"
-
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 )
 
@@ -23,7 +21,7 @@ func TestExportsThatASnapshotWouldChangeAreRefused(t *testing.T) {
 		must(t, err)
 		change(i)
 		var state strings.Builder
-		if err := i.eachSection(i.Version, msgpack.NewEncoder(&state).Encode); err != nil { // encode would sort
+		if err := i.eachSection(i.Version, newImageEncoder(&state).Encode); err != nil { // encode would sort
 			t.Fatal(err)
 		}
 		if _, err := forgeExport(t, export, []byte(state.String())); !strings.Contains(fmt.Sprint(err), text) {

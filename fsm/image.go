@@ -29,9 +29,6 @@ import (
 // image is the state without its messages, as encoded in a snapshot. The encoded fields of the
 // structs in this file must never change: see image_versions.go.
 type image struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Version     uint16
 	HashVersion uint16
 	Hash        uint64 // hash of the whole state, including messages
@@ -79,17 +76,11 @@ type image struct {
 }
 
 type bootImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Server string
 	Boot   [16]byte
 }
 
 type vhostImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Number  uint64
 	Name    string
 	Waiting []waitingImage // sorted by exchange
@@ -99,26 +90,17 @@ type vhostImage struct {
 }
 
 type userImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Name   string
 	Limits [2]uint64 // max-connections and max-channels, each plus one; 0 means unlimited
 	Rate   uint64
 }
 
 type waitingImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Exchange string
 	Messages uint64
 }
 
 type exchangeImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Number, Vhost uint64
 	Name, Kind    string
 	Durable       bool
@@ -128,9 +110,6 @@ type exchangeImage struct {
 }
 
 type queueImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Number, Vhost   uint64
 	Name            string
 	Durable         bool
@@ -149,9 +128,6 @@ type queueImage struct {
 }
 
 type bindingImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Source, Destination uint64 // the numbers that identify the source exchange and the destination
 	Key                 string
 	Arguments           []byte
@@ -286,9 +262,7 @@ func (i *image) pieces() [][]byte {
 	}
 	b.Share(i.restore.Parts...)
 	b.Share(i.restore.Image)
-	e := msgpack.NewEncoder(b)
-	e.UseCompactInts(true)
-	if err := i.eachSection(i.Version, e.Encode); err != nil {
+	if err := i.eachSection(i.Version, newImageEncoder(b).Encode); err != nil {
 		panic(fmt.Sprintf("encode state: %v", err)) // encoding plain values to memory cannot fail
 	}
 	return b.Finish()

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/vmihailenco/msgpack/v5"
 	"pgregory.net/rapid"
 )
 
@@ -14,9 +13,7 @@ func TestQueuesAndBindingsEncodeAsByReflection(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		encode := func(v any) []byte {
 			var b bytes.Buffer
-			e := msgpack.NewEncoder(&b)
-			e.UseCompactInts(true)
-			must(t, e.Encode(v))
+			must(t, newImageEncoder(&b).Encode(v))
 			return b.Bytes()
 		}
 		queues, bindings := rapid.Make[[]queueImage]().Draw(t, "queues"), rapid.Make[[]bindingImage]().Draw(t, "bindings")

@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"io"
 
 	"github.com/vmihailenco/msgpack/v5"
 
@@ -23,26 +24,17 @@ const oldestImageVersion = 2
 
 // sectionV3 is the state that image version 3 adds.
 type sectionV3 struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	FeatureLevel   uint16
 	StrategyExempt []uint64
 }
 
 // keptPoliciesSection is the state that image version 10 adds.
 type keptPoliciesSection struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Kept policy.KeptImages
 }
 
 // sectionV11 is the state that image version 11 adds.
 type sectionV11 struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Limits  []limitImage
 	Matches []policy.MatchesImage
 	Shovels parameters.Records
@@ -52,43 +44,28 @@ type sectionV11 struct {
 
 // federationSection is the state that image version 16 adds.
 type federationSection struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Upstreams parameters.Records
 }
 
 // sectionV17 is the state that image version 17 adds.
 type sectionV17 struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	RealTime realtime.Table
 	Marks    []marks.Image
 }
 
 // linkHoldSection is the state that image version 20 adds.
 type linkHoldSection struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	LinksHeld bool
 }
 
 // workQueuesSection is the state that image version 26 adds.
 type workQueuesSection struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Paused   []uint64 // queue numbers, ascending
 	DelayIDs []delayid.Image
 }
 
 // sectionV30 is the state that image version 30 adds.
 type sectionV30 struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Combinable    policy.CombinableImages
 	DelayIDLimit  uint32
 	DelayOrigins  [][]byte         // one for each of workQueuesSection.DelayIDs
@@ -130,6 +107,14 @@ func (i *image) eachSection(version uint16, code func(section any) error) error 
 		}
 	}
 	return nil
+}
+
+// newImageEncoder returns an encoder that writes each struct as an array of its exported fields.
+func newImageEncoder(w io.Writer) *msgpack.Encoder {
+	e := msgpack.NewEncoder(w)
+	e.UseCompactInts(true)
+	e.UseArrayEncodedStructs(true)
+	return e
 }
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.

@@ -11,9 +11,6 @@ import (
 
 // mqttSection is the state that image version 15 adds.
 type mqttSection struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Sessions []mqttsession.Session
 	Retained []retained.Message
 }
@@ -59,9 +56,6 @@ func (i *mqttSection) renumber(base uint64) {
 
 // mqttQueuesSection is the state that image version 19 adds.
 type mqttQueuesSection struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Queues []mqttsession.Queue  // by number
 	Former []mqttsession.Former // one for each of mqttSection.Sessions
 }

@@ -320,9 +320,6 @@ func (v *vhost) exceeds(k limitKind, action, name string) Result {
 // limitImage is a vhost limit for which vhostImage has no field. Its encoded fields must never
 // change: see image_versions.go.
 type limitImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Vhost uint64
 	Name  string
 	Value int64

@@ -287,9 +287,6 @@ func (s *state) abortRestore() {
 // restoreSection is the state that image version 6 adds. Its encoded fields must never change: see
 // image_versions.go.
 type restoreSection struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	IDOffset uint64
 
 	// The restore in progress. The snapshot stores its messages like those of any queue.

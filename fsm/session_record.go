@@ -133,16 +133,10 @@ func (s *state) applySteps(list []Step) {
 // sessionsSection is the state that image version 7 adds. Its encoded fields, and those of its rows, must
 // never change: see image_versions.go.
 type sessionsSection struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Records []sessionImage // sorted by session when encoded
 }
 
 type sessionImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Term, Number uint64
 	Holder       string
 	Late         bool

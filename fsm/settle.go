@@ -64,9 +64,6 @@ func (s *state) recordCounts(q *queue, sequence uint64, n annotation.Counts) boo
 
 // uncountedImage is the uncountedUpto of a queue in a snapshot.
 type uncountedImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Queue, Upto uint64
 }
 

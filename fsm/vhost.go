@@ -185,17 +185,11 @@ func (m *Machine) VhostSettings(vhost uint64) (settings VhostSettings) {
 // sectionV5 is the state that image version 5 adds. Its encoded fields, and those of its rows, must
 // never change: see image_versions.go.
 type sectionV5 struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Settings   []vhostSettingsImage // sorted by vhost; only vhosts whose settings are not the defaults
 	Parameters parameters.Images    // sorted by vhost, component and name when encoded
 }
 
 type vhostSettingsImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Vhost                               uint64
 	Description                         string
 	Tags                                []string

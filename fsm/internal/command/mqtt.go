@@ -10,7 +10,7 @@ import (
 // connection that was replaced has no effect. An exceeded limit is QueueFull.
 
 // MQTTWill is the message that is published if a connection is lost. There is none if Topic is "".
-// Snapshots encode its fields, which therefore never change.
+// Snapshots and links between nodes encode its fields as an array, so they never change.
 type MQTTWill struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`
@@ -21,7 +21,7 @@ type MQTTWill struct {
 	Delay            uint32 // seconds
 }
 
-// MQTTSubscription is a subscription of a session. Snapshots encode its fields too.
+// MQTTSubscription is a subscription of a session. It is encoded like MQTTWill.
 type MQTTSubscription struct {
 	//lint:ignore U1000 msgpack reads its tag
 	_msgpack struct{} `msgpack:",as_array"`

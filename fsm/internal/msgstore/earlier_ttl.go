@@ -12,9 +12,6 @@ const maxEarlierTTLs = 16
 // EarlierTTL is the TTL with which some messages arrived. It applies while the queue's is shorter.
 // Snapshots encode the fields, which therefore never change.
 type EarlierTTL struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Upto uint64 // the last sequence; the first one follows the previous element's
 	TTL  int64  // in ms; -1 if none
 }
@@ -32,9 +29,6 @@ func (l EarlierTTLs) Mix(sum uint64) uint64 {
 
 // EarlierTTLImage is one queue's list in a snapshot. Its fields never change.
 type EarlierTTLImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Queue uint64
 	TTLs  EarlierTTLs
 }

@@ -16,9 +16,6 @@ import (
 // Image is the table's part of a snapshot. The encoded fields of the structs in this file must
 // never change.
 type Image struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	LastUser     uint64
 	NewCluster   bool
 	UsersCreated bool
@@ -28,9 +25,6 @@ type Image struct {
 }
 
 type UserImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Number          uint64
 	Name            string
 	Tags            []string
@@ -38,9 +32,6 @@ type UserImage struct {
 }
 
 type PermissionImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Vhost                  uint64
 	User                   string
 	Topic                  bool
@@ -49,9 +40,6 @@ type PermissionImage struct {
 }
 
 type AdoptionImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Name            string
 	Number          uint64
 	Algorithm, Hash string

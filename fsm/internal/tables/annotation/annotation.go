@@ -119,9 +119,6 @@ func (t *Table) View() View { return View{t.rows.View()} }
 
 // Image is one message's annotations in a snapshot. Its encoded fields never change.
 type Image struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Queue, Sequence uint64
 	Fields          []byte
 }

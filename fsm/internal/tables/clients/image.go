@@ -4,25 +4,16 @@ import "github.com/warrenmq/warren/fsm/internal/command"
 
 // Image is a Table in a snapshot. Its encoded fields, and those of its rows, never change.
 type Image struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Records []recordImage // sorted by session
 }
 
 type recordImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Term, Number uint64
 	Verifier     []byte
 	Sources      []sourceImage // sorted by queue
 }
 
 type sourceImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Queue        uint64
 	Key          []byte
 	Fence, Order uint64

@@ -43,9 +43,6 @@ type windowView struct {
 
 // Image is a deduplication window as encoded in a snapshot. Its fields must never change.
 type Image struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Number     uint64
 	Duplicates uint64
 	First      uint64

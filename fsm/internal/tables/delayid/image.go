@@ -23,9 +23,6 @@ func (t *Table) View() View {
 
 // Image holds the IDs of one queue in a snapshot. Its encoded fields never change.
 type Image struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Queue   uint64
 	Entries []byte // each a big-endian sequence and an ID, in ascending order of sequence
 }

@@ -14,9 +14,6 @@ const Period = 24 * 60 * 60 * 1000
 // Queue is the hold on one queue or stream. It is immutable, and nil holds nothing. Snapshots
 // encode the fields, which therefore never change.
 type Queue struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Number uint64
 	// Until is the time before which a queue is not deleted as unused, and a stream is not trimmed by
 	// age.
@@ -99,9 +96,6 @@ func (h *Queue) Mix(sum uint64) uint64 {
 
 // Image is the part of a snapshot that records holds. Its fields never change.
 type Image struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Recovery string  // the ID of the last RecordRecovery
 	Queues   []Queue // ascending by number
 	Sessions []int64 // for each MQTT session of the snapshot, the end of its hold or 0

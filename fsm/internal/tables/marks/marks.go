@@ -145,9 +145,6 @@ func closeGaps(runs []run) []run {
 
 // Image is the encoding of one queue's Set in a snapshot. Its fields are frozen.
 type Image struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Queue            uint64
 	Current, Earlier [][2]uint64
 }

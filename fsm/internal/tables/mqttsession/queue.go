@@ -20,9 +20,6 @@ func IsSharedQueue(name string) bool {
 // of a second one, which holds what is delivered at QoS 0. Snapshots encode the fields, which therefore
 // never change.
 type Queue struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Number uint64
 
 	// Of a parent:

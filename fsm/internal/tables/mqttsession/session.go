@@ -47,9 +47,6 @@ var Limits = []keyed.Limit{
 // Session is the state of one client ID. Snapshots encode its exported fields, which therefore never
 // change. Its slices are immutable.
 type Session struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Vhost                  uint64
 	Client                 string
 	User                   string // of its last connection
@@ -75,9 +72,6 @@ type Session struct {
 // Former holds the subscriptions that have ended while messages were waiting, so that those are still
 // delivered with their options. Snapshots encode its fields too.
 type Former struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Subscriptions Subscriptions
 	UpTo          [2]uint64 // the last sequences that they can apply to, in the queue for QoS 0 and its parent
 }

@@ -12,9 +12,6 @@ type Images []Image
 
 // Image is one of them. Its encoded fields must never change.
 type Image struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Vhost                  uint64
 	Component, Name, Value string
 }

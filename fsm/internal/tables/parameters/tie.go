@@ -34,9 +34,6 @@ const (
 
 // Tie links a shovel to a vhost or a user. Its encoded fields must never change.
 type Tie struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Role  Role
 	Name  string
 	State State
@@ -44,9 +41,6 @@ type Tie struct {
 
 // Record belongs to one shovel or federation upstream. Its encoded fields must never change.
 type Record struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Vhost              uint64
 	Name               string
 	SetterKind, Setter string

@@ -20,9 +20,6 @@ type Images []Image
 type KeptImages []KeptImage
 
 type Image struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Vhost      uint64
 	Operator   bool
 	Name       string
@@ -33,9 +30,6 @@ type Image struct {
 }
 
 type KeptImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Vhost    uint64
 	Operator bool
 	Policy   string
@@ -46,18 +40,12 @@ type KeptImage struct {
 type CombinableImages []CombinableImage
 
 type CombinableImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Vhost  uint64
 	Policy string
 }
 
 // MatchesImage holds the policies of all objects of a vhost.
 type MatchesImage struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Vhost   uint64
 	Matches []uint64 // a matchList
 }

@@ -9,9 +9,6 @@ import (
 
 // Image is a producer as encoded in a snapshot. Its fields must never change.
 type Image struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	ID       string
 	Highest  uint64
 	Used     int64

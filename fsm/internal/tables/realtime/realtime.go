@@ -21,18 +21,12 @@ const (
 
 // Period is a part of the cluster clock's range that has one offset. Its fields are frozen.
 type Period struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	From, Offset int64
 }
 
 // Table is the replicated history of offsets. In the zero value, the cluster clock is real time. A
 // copy is a snapshot, and the exported fields are its frozen encoding.
 type Table struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Periods  []Period // ascending; never modified. The offset is 0 before the first.
 	Min, Max int64    // bounds on the current offset, provided that a majority's clocks are right
 	// Stopped is set from when a restore turns the cluster clock back until the leader has noticed.

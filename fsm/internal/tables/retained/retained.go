@@ -23,9 +23,6 @@ var Limits = []keyed.Limit{
 
 // Message is a retained message. Snapshots encode its fields, which therefore never change.
 type Message struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Vhost            uint64
 	Topic            string
 	Properties, Body []byte // as in a queue

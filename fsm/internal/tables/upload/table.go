@@ -170,9 +170,6 @@ func (t *Table) BodyBytes(p *command.Publish) uint64 {
 
 // Image is an upload in a snapshot. Its encoded fields must never change.
 type Image struct {
-	//lint:ignore U1000 msgpack reads its tag
-	_msgpack struct{} `msgpack:",as_array"`
-
 	Term, Session, Number, Total uint64
 	Parts                        [][]byte
 }
