@@ -112,3 +112,10 @@ func (m *Machine) TopicPermissions() []TopicPermissionInfo { return m.TopicPermi
 func (m *Machine) TopicPermissionsWhere(keep GrantFilter) []TopicPermissionInfo {
 	return accessView(m).TopicPermissions(keep)
 }
+
+type accountsSection access.Image
+
+func (i *accountsSection) rows() *access.Image  { return (*access.Image)(i) }
+func (i *accountsSection) capture(v *saver)     { *i.rows() = v.access.Image() }
+func (i *accountsSection) load(l *loader) error { return l.access.Load(i.rows()) }
+func (i *accountsSection) renumber(by offsets)  { i.rows().Renumber(by.object, by.user) }

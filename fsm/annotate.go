@@ -81,32 +81,32 @@ func mergeAnnotations(messages []Message, annotations [][]byte) {
 	}
 }
 
-// annotationsSection is the state that image version 14 adds.
 type annotationsSection struct {
 	Annotations []annotation.Image // from version 19, followed by the entries of state.failures
 }
 
-// restoreAnnotations adds the section to a state that has its queues, possibly without messages.
-func (s *state) restoreAnnotations(i *annotationsSection) error {
-	if len(i.Annotations) == 0 {
-		return nil
+func (i *annotationsSection) capture(v *saver) {
+	i.Annotations = append(v.annotations.Images(), v.failures.Images()...)
+}
+
+func (i *annotationsSection) renumber(by offsets) {
+	for n := range i.Annotations {
+		i.Annotations[n].Queue += by.object
 	}
-	queues := map[uint64]*queue{} // anyQueue finds a draining queue only by its messages
-	for e := s.byNumber.Front(); e != nil; e = e.Next() {
-		q := e.Value.(*queue)
-		queues[q.number] = q
-	}
+}
+
+func (i *annotationsSection) load(l *loader) error {
 	for _, a := range i.Annotations {
-		q := queues[a.Queue]
-		if !q.takesAnnotations() || !s.restoreAnnotation(q, a) {
+		q := l.newQueues.find(a.Queue) // anyQueue finds a draining queue only by its messages
+		if !q.takesAnnotations() || !l.loadAnnotation(q, a) {
 			return fmt.Errorf("%w: message %d of queue %d has invalid annotations", store.ErrManifest, a.Sequence, a.Queue)
 		}
 	}
 	return nil
 }
 
-// restoreAnnotation adds an entry to its table, and reports whether it is valid.
-func (s *state) restoreAnnotation(q *queue, a annotation.Image) bool {
+// loadAnnotation adds an entry to its table, and reports whether it is valid.
+func (s *state) loadAnnotation(q *queue, a annotation.Image) bool {
 	if n, ok := annotation.ParseCounts(a.Fields); ok {
 		return max(n.Failures, n.Unseen) <= msgstore.MaxDeliveryCount && s.putCounts(q, a.Sequence, n) == nil
 	}

@@ -7,6 +7,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 )
@@ -153,11 +156,9 @@ func (m *Machine) Cursors(stream uint64) (list []CursorInfo) {
 	return list
 }
 
-// streamsSection is the state that image version 9 adds. Its encoded fields, and those of its rows, must
-// never change: see image_versions.go.
 type streamsSection struct {
 	Trimmed uint64
-	Cursors []cursorImage // sorted by number when encoded
+	Cursors []cursorImage // sorted by number
 }
 
 type cursorImage struct {
@@ -168,39 +169,59 @@ type cursorImage struct {
 	origin        uint64 // encoded in sectionV30
 }
 
-// sortCursors replaces the image's cursors with a sorted copy, and lists their origins in that order.
-func (i *image) sortCursors() {
-	i.streams.Cursors = slices.SortedFunc(slices.Values(i.streams.Cursors),
-		func(a, b cursorImage) int { return cmp.Compare(a.Number, b.Number) })
-	for _, c := range i.streams.Cursors {
-		i.v30.CursorOrigins = append(i.v30.CursorOrigins, c.origin)
-	}
-}
-
-// streamsSection captures the section. The result shares only immutable data with the state.
-func (s *state) streamsSection() streamsSection {
-	i := streamsSection{Trimmed: s.trimmed}
+func (s *state) viewCursors() (list []cursorImage) {
 	for _, q := range s.streams {
 		for _, c := range q.stream.cursors {
-			i.Cursors = append(i.Cursors, cursorImage{Queue: q.number, Number: c.number, Name: c.name, Next: c.next,
+			list = append(list, cursorImage{Queue: q.number, Number: c.number, Name: c.name, Next: c.next,
 				Updated: c.updated, origin: c.origin})
 		}
 	}
-	return i
+	return list
 }
 
-// restoreStreams adds the section to a state that has its queues.
-func (s *state) restoreStreams(i *streamsSection, origins []uint64) error {
-	s.trimmed = i.Trimmed
+func (i *streamsSection) capture(v *saver) {
+	i.Trimmed = v.trimmed
+	i.Cursors = slices.SortedFunc(slices.Values(v.cursors), func(a, b cursorImage) int { return cmp.Compare(a.Number, b.Number) })
+	for _, c := range i.Cursors {
+		v.image.v30.CursorOrigins = append(v.image.v30.CursorOrigins, c.origin)
+	}
+}
+
+func (i *streamsSection) renumber(by offsets) {
+	for n := range i.Cursors {
+		i.Cursors[n].Queue += by.object
+		i.Cursors[n].Number += by.object
+	}
+}
+
+func (i *streamsSection) load(l *loader) error {
+	l.trimmed = i.Trimmed
 	for n, c := range i.Cursors {
-		q := s.streams[c.Queue]
+		q := l.streams[c.Queue]
 		if q == nil {
 			return imagecheck.Missing("cursor", c.Number, "stream", c.Queue)
 		}
-		if n < len(origins) {
+		if origins := l.image.v30.CursorOrigins; n < len(origins) {
 			c.origin = origins[n]
 		}
-		s.storeCursor(q, cursor{name: c.Name, number: c.Number, next: c.Next, updated: c.Updated, origin: c.origin})
+		l.storeCursor(q, cursor{name: c.Name, number: c.Number, next: c.Next, updated: c.Updated, origin: c.origin})
 	}
 	return nil
+}
+
+func (c *imageCheck) checkStreams(totals map[uint64]msgstore.Totals) {
+	for _, q := range c.Queues {
+		if fields, _ := table.Parse(q.Arguments, nil); arguments.DeclaredTypes(fields) == arguments.Stream {
+			c.Require(c.v3.FeatureLevel >= LevelStreams && q.Name != "" && q.Durable && !q.AutoDelete && !q.Lingers &&
+				q.Awaited == 0 && totals[q.Number].Dying == 0, "stream", q.Name, "is inconsistent")
+		}
+	}
+	counts := map[uint64]int{}
+	for _, x := range c.streams.Cursors {
+		c.object("cursor", x.Number, c.vhostOf[x.Queue], x.Name, nil)
+		c.Unique("cursor", x.Queue, x.Name)
+		counts[x.Queue]++
+		c.Require(CheckCursorName(x.Name).Code == OK && x.Next > 0 && x.Next-1 <= totals[x.Queue].Last &&
+			counts[x.Queue] <= MaxCursors, "cursor", x.Name, "is invalid")
+	}
 }

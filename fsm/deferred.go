@@ -123,8 +123,8 @@ func (s *state) deferCopies(queues []*queue, p *Publish, body []byte) []*queue {
 	for _, q := range targets {
 		if q.deferral == nil {
 			arguments := table.AppendText(table.AppendText(nil, delayOwnerArgument, p.Exchange), deferralTargetArgument, q.name)
-			s.insertQueue(&queue{number: s.nextNumber(), vhost: q.vhost, durable: true, unusedSince: s.clock,
-				arguments: arguments})
+			s.insertQueue(&queue{number: s.nextNumber(), vhost: q.vhost, durable: true, arguments: arguments,
+				queueState: queueState{unusedSince: s.clock}})
 		}
 		s.appendDelayed(q.deferral, p, body, 0, "")
 		s.counters.delayed++

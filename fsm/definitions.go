@@ -133,20 +133,16 @@ type Draft struct{ *Machine }
 // Draft returns a copy of the current state. It blocks Apply no longer than a snapshot does.
 func (m *Machine) Draft() (Draft, error) {
 	m.mu.Lock() // taking a view modifies the lists
-	full := stateOf(m).view()
+	v := stateOf(m).view()
 	m.mu.Unlock()
-	v := stateView{image: full.image, exchanges: full.exchanges, bindings: full.bindings}
-	v.access = full.access
-	v.Uploads, v.restore, v.sessions = nil, restoreSection{}, sessionsSection{}
-	v.queues = slices.DeleteFunc(full.queues, func(q queueView) bool { return q.draining })
+	v.restore, v.clientTables = restoreSection{}, clientTables{}
+	v.queues = slices.DeleteFunc(v.queues, func(q queueView) bool { return q.draining })
 	empty := make(map[uint64]*msgstore.Queue, len(v.queues))
 	for n := range v.queues {
 		q := &v.queues[n]
 		q.arrivals, empty[q.fixed.number] = msgstore.Arrivals{}, new(msgstore.Queue)
 	}
-	i := v.complete() // shares only immutable data, such as arguments
-	i.sort()
-	s, err := i.state(empty)
+	s, err := v.capture().state(empty) // shares only immutable data, such as arguments
 	if err != nil {
 		return Draft{}, err
 	}

@@ -88,31 +88,31 @@ func (m *Machine) DelayIDLimit(budget uint64) (c LimitDelayIDs, needed bool) {
 	return c, s.featureLevel >= feature.ScheduledJobs && int(cmp.Or(c.Max, delayid.Max)) != s.delayIDs.Capacity()
 }
 
-// restoreDelayIDs adds the IDs to a state that has its queues, possibly without messages.
-func (s *state) restoreDelayIDs(images []delayid.Image, origins [][]byte) error {
-	for n, i := range images {
+func (i *workQueuesSection) loadDelayIDs(l *loader) error {
+	l.delayIDs.Limit = l.image.v30.DelayIDLimit
+	for n, ids := range i.DelayIDs {
 		var of []byte
-		if n < len(origins) {
+		if origins := l.image.v30.DelayOrigins; n < len(origins) {
 			of = origins[n]
 		}
-		q := s.queues[i.Queue]
+		q := l.queues[ids.Queue]
 		if q == nil || q.scheduleKey == nil && q.vhost.delayQueues[q.delayingExchange("")] != q ||
-			!s.delayIDs.Load(q.delayScope(), &i, of) {
-			return fmt.Errorf("%w: queue %d has invalid IDs of delayed messages", store.ErrManifest, i.Queue)
+			!l.delayIDs.Load(q.delayScope(), &ids, of) {
+			return fmt.Errorf("%w: queue %d has invalid IDs of delayed messages", store.ErrManifest, ids.Queue)
 		}
-		for sequence := range i.All {
-			s.watchDelayID(q, sequence)
+		for sequence := range ids.All {
+			l.watchDelayID(q, sequence)
 		}
 	}
 	return nil
 }
 
-// checkIdentifiedMessages returns an error unless the messages with IDs in a verified image exist.
-func checkIdentifiedMessages(images []delayid.Image, queues map[uint64]*msgstore.Queue) error {
-	for _, i := range images {
-		for sequence := range i.All {
-			if next, ok := queues[i.Queue].Next(sequence); !ok || next != sequence {
-				return imagecheck.Missing("queue", i.Queue, "delayed message", sequence)
+// checkMessages returns an error unless the messages with IDs in a verified image exist.
+func (i *workQueuesSection) checkMessages(queues map[uint64]*msgstore.Queue) error {
+	for _, ids := range i.DelayIDs {
+		for sequence := range ids.All {
+			if next, ok := queues[ids.Queue].Next(sequence); !ok || next != sequence {
+				return imagecheck.Missing("queue", ids.Queue, "delayed message", sequence)
 			}
 		}
 	}

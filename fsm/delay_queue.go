@@ -67,7 +67,7 @@ func (s *state) delayQueueOf(e *exchange) *queue {
 		q = e.vhost.delayQueues[e]
 	}
 	if q == nil {
-		q = &queue{number: s.nextNumber(), vhost: e.vhost, durable: true, unusedSince: s.clock}
+		q = &queue{number: s.nextNumber(), vhost: e.vhost, durable: true, queueState: queueState{unusedSince: s.clock}}
 		if own {
 			q.arguments = table.AppendText(nil, delayOwnerArgument, e.name)
 		}

@@ -1,6 +1,12 @@
 package fsm
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/store"
+)
 
 // expiry returns the Message.Expires value of a message enqueued now with a per-message TTL of ttl
 // ms, which is negative if there is none. The queue's TTL is applied separately.
@@ -84,6 +90,32 @@ func (m *Machine) ExpiredIn(queue uint64, now int64, limit int) []uint64 {
 	defer m.mu.RUnlock()
 	if q := stateOf(m).queues[queue]; q != nil {
 		return q.messages.ListExpired(now, limit)
+	}
+	return nil
+}
+
+// earlierTTLsSection holds the TTLs that queued messages keep after a policy has shortened theirs.
+type earlierTTLsSection []msgstore.EarlierTTLImage
+
+func (i *earlierTTLsSection) capture(v *saver) {
+	for _, q := range v.queues {
+		if q.earlierTTLs != nil {
+			*i = append(*i, msgstore.EarlierTTLImage{Queue: q.fixed.number, TTLs: q.earlierTTLs})
+		}
+	}
+}
+
+func (i *earlierTTLsSection) renumber(by offsets) {
+	for n := range *i {
+		(*i)[n].Queue += by.object
+	}
+}
+
+func (i *earlierTTLsSection) load(l *loader) error {
+	for _, e := range *i {
+		if m := l.messages[e.Queue]; m == nil || !m.RestoreEarlierTTLs(e.TTLs) {
+			return fmt.Errorf("%w: queue %d has invalid earlier TTLs", store.ErrManifest, e.Queue)
+		}
 	}
 	return nil
 }

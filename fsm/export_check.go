@@ -8,7 +8,6 @@ import (
 
 	"github.com/vmihailenco/msgpack/v5"
 
-	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
@@ -34,7 +33,12 @@ func verifyImage(b []byte, totals map[uint64]msgstore.Totals, level uint16) (*im
 	c.checkGlobals()
 	c.checkTopology(totals)
 	c.checkStreams(totals)
-	c.checkTables()
+	i.Policies.Check(&c.Report)
+	i.v30.Combinable.Check(&c.Report)
+	i.Windows.Check(&c.Report)
+	i.keptPolicies.Kept.Check(&c.Report, i.LastNumber)
+	c.checkProducers()
+	i.accounts.rows().Check(&c.Report, i.v3.FeatureLevel)
 	if c.Err != nil {
 		return nil, c.Err
 	}
@@ -137,31 +141,6 @@ func (c *imageCheck) checkTopology(totals map[uint64]msgstore.Totals) {
 		c.Require(!seen[key] && c.vhostOf[b.Source] == c.vhostOf[b.Destination] && imagecheck.WellFormed(b.Key, b.Arguments),
 			"binding", b.Key, "is invalid")
 		seen[key] = true
-	}
-}
-
-func (c *imageCheck) checkStreams(totals map[uint64]msgstore.Totals) {
-	for _, q := range c.Queues {
-		if fields, _ := table.Parse(q.Arguments, nil); arguments.DeclaredTypes(fields) == arguments.Stream {
-			c.Require(c.v3.FeatureLevel >= LevelStreams && q.Name != "" && q.Durable && !q.AutoDelete && !q.Lingers &&
-				q.Awaited == 0 && totals[q.Number].Dying == 0, "stream", q.Name, "is inconsistent")
-		}
-	}
-	counts := map[uint64]int{}
-	for _, x := range c.streams.Cursors {
-		c.object("cursor", x.Number, c.vhostOf[x.Queue], x.Name, nil)
-		c.Unique("cursor", x.Queue, x.Name)
-		counts[x.Queue]++
-		c.Require(CheckCursorName(x.Name).Code == OK && x.Next > 0 && x.Next-1 <= totals[x.Queue].Last &&
-			counts[x.Queue] <= MaxCursors, "cursor", x.Name, "is invalid")
-	}
-}
-
-func (c *imageCheck) checkProducers() {
-	for n, p := range c.Producers {
-		c.Unique("producer", c.producerVhost(n), p.ID)
-		valid := p.Stamp <= c.LastStamp && (n == 0 || c.Producers[n-1].Stamp < p.Stamp) && p.Valid()
-		c.Require(valid, "producer", p.ID, "is inconsistent")
 	}
 }
 

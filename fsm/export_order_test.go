@@ -20,11 +20,7 @@ func TestExportsThatASnapshotWouldChangeAreRefused(t *testing.T) {
 		i, err := decodeImage(stateOf(m).view().encode())
 		must(t, err)
 		change(i)
-		var state strings.Builder
-		if err := i.eachSection(i.Version, newImageEncoder(&state).Encode); err != nil { // encode would sort
-			t.Fatal(err)
-		}
-		if _, err := forgeExport(t, export, []byte(state.String())); !strings.Contains(fmt.Sprint(err), text) {
+		if _, err := forgeExport(t, export, i.encode()); !strings.Contains(fmt.Sprint(err), text) {
 			t.Errorf("got %v, want %q", err, text)
 		}
 	}

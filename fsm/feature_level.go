@@ -127,3 +127,16 @@ func unsupportedLevel(level uint16) error {
 	return fmt.Errorf("feature level is %d, this release supports up to %d: %w",
 		level, MaxFeatureLevel(), store.ErrNewerFormat)
 }
+
+type sectionV3 struct {
+	FeatureLevel   uint16
+	StrategyExempt []uint64
+}
+
+func (i *sectionV3) capture(v *saver) { *i = sectionV3{v.featureLevel, v.strategyExempt} }
+
+func (i *sectionV3) renumber(by offsets) {
+	for n := range i.StrategyExempt {
+		i.StrategyExempt[n] += by.object
+	}
+}

@@ -77,7 +77,7 @@ func TestNewerSnapshotIsRefusedAndIsNotCorruption(t *testing.T) {
 	}
 	newerManifest := stream(genesis().view().encode())
 	newerManifest[7] = 3
-	newerLevel := image{Version: 3, v3: sectionV3{FeatureLevel: MaxFeatureLevel() + 1}}
+	newerLevel := image{Version: 3, sections: sections{v3: sectionV3{FeatureLevel: MaxFeatureLevel() + 1}}}
 	for name, b := range map[string][]byte{
 		"manifest":                  newerManifest,
 		"image with another layout": stream([]byte{0x92, 99, 0xc0}),

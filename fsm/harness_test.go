@@ -143,7 +143,7 @@ func samples(t testing.TB) (all []Command) {
 	return all
 }
 
-func (v *stateView) encode() []byte { return v.complete().encode() }
+func (v *stateView) encode() []byte { return v.capture().encode() }
 
 func (i *image) encode() []byte { return bytes.Join(i.pieces(), nil) }
 

@@ -131,3 +131,37 @@ func (m *Machine) CountExpired(now int64) (n int) {
 	}
 	return n
 }
+
+type holdsSection struct {
+	Recovery string       // the ID of the last RecordRecovery
+	Queues   []hold.Queue // ascending by number
+	Sessions []int64      // for each of mqttSection.Sessions, the end of its hold or 0; loaded with them
+}
+
+func (i *holdsSection) capture(v *saver) {
+	i.Recovery = v.recovery
+	for _, q := range v.queues {
+		if q.hold != nil {
+			i.Queues = append(i.Queues, *q.hold)
+		}
+	}
+	for n := range v.image.mqtt.Sessions {
+		i.Sessions = append(i.Sessions, v.image.mqtt.Sessions[n].HeldUntil())
+	}
+}
+
+func (i *holdsSection) renumber(by offsets) {
+	for n := range i.Queues {
+		i.Queues[n].Number += by.object
+	}
+}
+
+func (i *holdsSection) load(l *loader) error {
+	l.recovery = i.Recovery
+	for _, h := range i.Queues {
+		if q := l.newQueues.find(h.Number); q != nil {
+			q.hold = &h
+		}
+	}
+	return nil
+}

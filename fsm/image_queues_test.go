@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"reflect"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -26,6 +27,18 @@ func TestQueuesAndBindingsEncodeAsByReflection(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestEverySectionIsListed(t *testing.T) {
+	listed := map[reflect.Type]bool{}
+	for _, s := range new(image).list() {
+		listed[reflect.TypeOf(s.section).Elem()] = true
+	}
+	for field := range reflect.TypeFor[sections]().Fields() {
+		if !listed[field.Type] {
+			t.Errorf("image.list lacks sections.%s", field.Name)
+		}
+	}
 }
 
 func TestCaptureDoesNotAllocateForUnchangedObjects(t *testing.T) {

@@ -57,15 +57,32 @@ func (m *Machine) Upcoming(number uint64, from func(code uint8) uint64, limit in
 	return runs, n, q.messages.Last()
 }
 
-// loadMarks returns the marks of the image's queues by number.
-func (i *image) loadMarks() (map[uint64]*marks.Set, error) {
-	sets := make(map[uint64]*marks.Set, len(i.v17.Marks))
-	for _, m := range i.v17.Marks {
+// marksImages holds the marks of queues, ascending by queue.
+type marksImages []marks.Image
+
+func (i *marksImages) capture(v *saver) {
+	for _, q := range v.queues {
+		if q.marks != nil {
+			*i = append(*i, q.marks.Image(q.fixed.number))
+		}
+	}
+}
+
+func (i *marksImages) renumber(by offsets) {
+	for n := range *i {
+		(*i)[n].Queue += by.object
+	}
+}
+
+func (i *marksImages) load(l *loader) error {
+	for _, m := range *i {
 		set, ok := m.Load()
 		if !ok {
-			return nil, fmt.Errorf("%w: queue %d has invalid delivery marks", store.ErrManifest, m.Queue)
+			return fmt.Errorf("%w: queue %d has invalid delivery marks", store.ErrManifest, m.Queue)
 		}
-		sets[m.Queue] = set
+		if q := l.newQueues.find(m.Queue); q != nil {
+			q.marks = set
+		}
 	}
-	return sets, nil
+	return nil
 }

@@ -279,7 +279,7 @@ func TestAccessViewIsUnaffectedByLaterCommands(t *testing.T) {
 		}
 		for v, want := range views {
 			if !bytes.Equal(v.encode(), want) {
-				t.Fatalf("the view of index %d changed", v.Index)
+				t.Fatalf("the view of index %d changed", v.index)
 			}
 		}
 	})

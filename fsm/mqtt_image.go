@@ -9,14 +9,17 @@ import (
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
-// mqttSection is the state that image version 15 adds.
 type mqttSection struct {
 	Sessions []mqttsession.Session
 	Retained []retained.Message
 }
 
-// restoreMQTT adds the section to a state that has its queues.
-func (s *state) restoreMQTT(i *mqttSection, former []mqttsession.Former, held []int64) error {
+func (i *mqttSection) capture(v *saver) {
+	i.Sessions, i.Retained = v.mqttSessions.Values(), v.retained.Values()
+}
+
+func (i *mqttSection) load(l *loader) error {
+	former, held := l.image.mqttQueues.Former, l.image.holds.Sessions
 	for n, m := range i.Sessions {
 		if n < len(former) {
 			m.SetFormer(former[n])
@@ -24,60 +27,70 @@ func (s *state) restoreMQTT(i *mqttSection, former []mqttsession.Former, held []
 		if n < len(held) {
 			m.Hold(held[n])
 		}
-		v, q := s.vhosts[m.Vhost], s.queues[m.Queue]
-		if v == nil || !m.Valid() || m.Queue > s.lastNumber || s.mqttSessions.Get(m.Vhost, m.Client) != nil ||
+		v, q := l.vhosts[m.Vhost], l.queues[m.Queue]
+		if v == nil || !m.Valid() || m.Queue > l.lastNumber || l.mqttSessions.Get(m.Vhost, m.Client) != nil ||
 			q != nil && (q != v.queues[mqtt.SessionQueue(m.Client)] || q.stream != nil || q.forQoS0) {
 			return fmt.Errorf("%w: MQTT session %.255q is invalid", store.ErrManifest, m.Client)
 		}
-		s.mqttSessions.Put(m.Row())
+		l.mqttSessions.Put(m.Row())
 	}
 	for _, m := range i.Retained {
-		if s.vhosts[m.Vhost] == nil || !isRetainable(m.Topic, m.Properties) || m.Expires < 0 ||
-			s.retained.Get(m.Vhost, m.Topic) != nil {
+		if l.vhosts[m.Vhost] == nil || !isRetainable(m.Topic, m.Properties) || m.Expires < 0 ||
+			l.retained.Get(m.Vhost, m.Topic) != nil {
 			return fmt.Errorf("%w: the retained message of %.255q is invalid", store.ErrManifest, m.Topic)
 		}
-		s.retained.Put(m)
+		l.retained.Put(m)
 	}
 	return nil
 }
 
-func (i *mqttSection) renumber(base uint64) {
+func (i *mqttSection) renumber(by offsets) {
 	for n := range i.Sessions {
 		m := &i.Sessions[n]
-		m.Vhost += base
+		m.Vhost += by.object
 		if m.Queue != 0 {
-			m.Queue += base
+			m.Queue += by.object
 		}
 	}
 	for n := range i.Retained {
-		i.Retained[n].Vhost += base
+		i.Retained[n].Vhost += by.object
 	}
 }
 
-// mqttQueuesSection is the state that image version 19 adds.
 type mqttQueuesSection struct {
 	Queues []mqttsession.Queue  // by number
 	Former []mqttsession.Former // one for each of mqttSection.Sessions
 }
 
-// queues returns copies of the records by queue number.
-func (i *mqttQueuesSection) queues() map[uint64]*mqttsession.Queue {
-	records := make(map[uint64]*mqttsession.Queue, len(i.Queues))
-	for _, q := range i.Queues {
-		records[q.Number] = &q
+func (i *mqttQueuesSection) capture(v *saver) {
+	for _, q := range v.queues {
+		if q.mqtt != nil {
+			i.Queues = append(i.Queues, *q.mqtt)
+		}
 	}
-	return records
+	for n := range v.image.mqtt.Sessions {
+		i.Former = append(i.Former, v.image.mqtt.Sessions[n].Former())
+	}
 }
 
-// pairQueues links the restored queues for QoS 0 to their parents.
-func (s *state) pairQueues(i *mqttQueuesSection) error {
+func (i *mqttQueuesSection) load(l *loader) error {
 	for _, record := range i.Queues {
-		q := s.queues[record.Number]
+		if q := l.newQueues.find(record.Number); q != nil {
+			q.mqtt = &record
+		}
+	}
+	return nil
+}
+
+// pair links the queues for QoS 0 to their parents.
+func (i *mqttQueuesSection) pair(l *loader) error {
+	for _, record := range i.Queues {
+		q := l.queues[record.Number]
 		if q == nil {
 			continue // it is draining
 		}
 		valid := q.stream == nil && q.durable && !q.exclusive && !q.isDelayQueue()
-		if parent := s.queues[q.mqtt.Parent]; q.forQoS0 {
+		if parent := l.queues[q.mqtt.Parent]; q.forQoS0 {
 			valid = valid && parent != nil && parent.mqtt != nil && !parent.forQoS0 && parent.qos0 == nil && parent.vhost == q.vhost
 			if valid {
 				parent.qos0 = q
@@ -90,12 +103,12 @@ func (s *state) pairQueues(i *mqttQueuesSection) error {
 	return nil
 }
 
-func (i *mqttQueuesSection) renumber(base uint64) {
+func (i *mqttQueuesSection) renumber(by offsets) {
 	for n := range i.Queues {
 		q := &i.Queues[n]
-		q.Number += base
+		q.Number += by.object
 		if q.Parent != 0 {
-			q.Parent += base
+			q.Parent += by.object
 		}
 	}
 }

@@ -37,8 +37,9 @@ func (s *state) addQoS0Queue(q *queue, filter string, created int64) {
 	for n := number; q.vhost.queues[name] != nil; n++ { // the client may have no permission on that queue
 		name = fmt.Sprint(mqtt.QueuePrefix, "qos0-", n)
 	}
-	q.qos0 = &queue{number: number, vhost: q.vhost, name: name, durable: true, arguments: arguments, unusedSince: s.clock,
-		created: s.clock, mqtt: &mqttsession.Queue{Number: number, Parent: q.number, Limit: DefaultMQTTQoS0Bytes}}
+	q.qos0 = &queue{number: number, vhost: q.vhost, name: name, durable: true, arguments: arguments, created: s.clock}
+	q.qos0.unusedSince = s.clock
+	q.qos0.mqtt = &mqttsession.Queue{Number: number, Parent: q.number, Limit: DefaultMQTTQoS0Bytes}
 	s.churn.Created++
 	s.insertQueue(q.qos0)
 	s.events.recordQueue(EventQueueCreated, q.qos0)

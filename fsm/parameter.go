@@ -139,3 +139,18 @@ func (m *Machine) LinksHeld() bool {
 	defer m.mu.RUnlock()
 	return stateOf(m).parameters.LinksHeld()
 }
+
+type federationSection struct{ Upstreams parameters.Records }
+
+func (i *federationSection) capture(v *saver)    { i.Upstreams = v.upstreams }
+func (i *federationSection) renumber(by offsets) { i.Upstreams.Renumber(by.object) }
+
+type linkHoldSection struct{ LinksHeld bool }
+
+func (i *linkHoldSection) capture(v *saver) { i.LinksHeld = v.linksHeld }
+func (i *linkHoldSection) renumber(offsets) {}
+
+func (i *image) loadParameters(l *loader) error {
+	l.parameters.HoldLinks(i.linkHold.LinksHeld)
+	return l.parameters.Load(i.v5.Parameters, i.v11.Shovels, i.federation.Upstreams)
+}

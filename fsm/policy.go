@@ -217,3 +217,20 @@ func (m *Machine) BindingsVersion(number uint64, exchange string) uint64 {
 		return 0
 	})
 }
+
+type keptPoliciesSection struct{ Kept policy.KeptImages }
+
+func (i *keptPoliciesSection) capture(v *saver)    { i.Kept = v.keptPolicies }
+func (i *keptPoliciesSection) renumber(by offsets) { i.Kept.Renumber(by.object) }
+
+func (i *image) loadPolicies(l *loader) error {
+	if err := l.policies.Load(i.Policies, i.keptPolicies.Kept, i.v30.Combinable, l.featureLevel); err != nil {
+		return err
+	}
+	for _, v := range l.vhosts {
+		for _, p := range v.policies.All() {
+			l.charge(v, p.Size(), 1)
+		}
+	}
+	return nil
+}

@@ -34,22 +34,6 @@ func (s *state) enforceProducerLimit(v *vhost) {
 	}
 }
 
-// producerVhost returns the vhost of i.Producers[n].
-func (i *image) producerVhost(n int) uint64 {
-	if n < len(i.v11.ProducerVhosts) {
-		return i.v11.ProducerVhosts[n]
-	}
-	return producer.Unscoped
-}
-
-func (s *state) restoreProducer(vhost uint64, p producer.Image) error {
-	if vhost != producer.Unscoped && s.vhosts[vhost] == nil {
-		return fmt.Errorf("%w: producer %q has no vhost %d", store.ErrManifest, p.ID, vhost)
-	}
-	s.producers.Load(vhost, p)
-	return nil
-}
-
 func (s *state) applyOnce(c *Once) Result {
 	known := s.findProducer(c.Vhost, c.Client)
 	if producer.TooOld(known.Highest(), c.Number) {
@@ -85,4 +69,32 @@ func (m *Machine) OutcomeIn(vhost uint64, client []byte, number uint64) (message
 	defer m.mu.RUnlock()
 	n, ok := stateOf(m).findProducer(vhost, client).Outcome(number)
 	return uint64(n), ok
+}
+
+// producerVhost returns the vhost of i.Producers[n].
+func (i *image) producerVhost(n int) uint64 {
+	if n < len(i.v11.ProducerVhosts) {
+		return i.v11.ProducerVhosts[n]
+	}
+	return producer.Unscoped
+}
+
+func (i *image) loadProducers(l *loader) error {
+	l.producers.LastStamp = i.LastStamp
+	for n, p := range i.Producers {
+		vhost := i.producerVhost(n)
+		if vhost != producer.Unscoped && l.vhosts[vhost] == nil {
+			return fmt.Errorf("%w: producer %q has no vhost %d", store.ErrManifest, p.ID, vhost)
+		}
+		l.producers.Load(vhost, p)
+	}
+	return nil
+}
+
+func (c *imageCheck) checkProducers() {
+	for n, p := range c.Producers {
+		c.Unique("producer", c.producerVhost(n), p.ID)
+		valid := p.Stamp <= c.LastStamp && (n == 0 || c.Producers[n-1].Stamp < p.Stamp) && p.Valid()
+		c.Require(valid, "producer", p.ID, "is inconsistent")
+	}
 }

@@ -68,6 +68,17 @@ func (s *state) anyQueue(number uint64) *queue {
 	return s.dying[number]
 }
 
+// queueList holds queues in ascending order of number.
+type queueList []*queue
+
+// find returns the queue with a number, or nil.
+func (l queueList) find(number uint64) *queue {
+	if at, ok := slices.BinarySearchFunc(l, number, func(q *queue, n uint64) int { return cmp.Compare(q.number, n) }); ok {
+		return l[at]
+	}
+	return nil
+}
+
 // checkPutQueue validates a declaration. It returns the vhost and the existing queue, if any, or a
 // refusal.
 func (s *state) checkPutQueue(c *PutQueue) (*vhost, *queue, Result) {
@@ -119,7 +130,7 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 	}
 	resolved, _ := v.queueDeclaration(c, nil, s.featureLevel).Resolve()
 	q = &queue{number: s.nextNumber(), vhost: v, name: strings.Clone(c.Name), durable: c.Durable && !c.Exclusive,
-		exclusive: c.Exclusive, autoDelete: c.AutoDelete, arguments: bytes.Clone(resolved), unusedSince: s.clock}
+		exclusive: c.Exclusive, autoDelete: c.AutoDelete, arguments: bytes.Clone(resolved), queueState: queueState{unusedSince: s.clock}}
 	if c.Exclusive {
 		q.owner = c.Owner
 	}

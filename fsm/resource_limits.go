@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -317,36 +316,41 @@ func (v *vhost) exceeds(k limitKind, action, name string) Result {
 		"or raise the limit", action, name, v.name, limitTable[k].name, v.limits.value(k))
 }
 
-// limitImage is a vhost limit for which vhostImage has no field. Its encoded fields must never
-// change: see image_versions.go.
+// limitImages holds the vhost limits for which vhostImage has no field, ascending by vhost.
+type limitImages []limitImage
+
 type limitImage struct {
 	Vhost uint64
 	Name  string
 	Value int64
 }
 
-func (s *state) limitImages() (list []limitImage) {
-	for _, v := range s.vhosts {
+func (i *limitImages) capture(v *saver) {
+	for _, x := range v.vhosts {
 		for k := range limitKinds {
-			if l := &limitTable[k]; l.level > 0 && v.limits[k] != 0 {
-				list = append(list, limitImage{Vhost: v.number, Name: l.name, Value: v.limits.value(k)})
+			if l := &limitTable[k]; l.level > 0 && x.limits[k] != 0 {
+				*i = append(*i, limitImage{Vhost: x.number, Name: l.name, Value: x.limits.value(k)})
 			}
 		}
 	}
-	slices.SortStableFunc(list, func(a, b limitImage) int { return cmp.Compare(a.Vhost, b.Vhost) })
-	return list
 }
 
-func (s *state) restoreLimits(list []limitImage) error {
-	for _, l := range list {
-		v := s.vhosts[l.Vhost]
-		kind, known := findLimit(l.Name, false)
-		if v == nil || !known || limitTable[kind].level == 0 || l.Value < 0 {
-			return fmt.Errorf("%w: limit %.60q of vhost %d is invalid", store.ErrManifest, l.Name, l.Vhost)
+func (i *limitImages) renumber(by offsets) {
+	for n := range *i {
+		(*i)[n].Vhost += by.object
+	}
+}
+
+func (i *limitImages) load(l *loader) error {
+	for _, x := range *i {
+		v := l.vhosts[x.Vhost]
+		kind, known := findLimit(x.Name, false)
+		if v == nil || !known || limitTable[kind].level == 0 || x.Value < 0 {
+			return fmt.Errorf("%w: limit %.60q of vhost %d is invalid", store.ErrManifest, x.Name, x.Vhost)
 		}
 		limits := v.limits
-		limits[kind] = uint64(l.Value) + 1
-		s.setVhostLimits(v, limits)
+		limits[kind] = uint64(x.Value) + 1
+		l.setVhostLimits(v, limits)
 	}
 	return nil
 }

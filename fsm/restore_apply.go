@@ -2,10 +2,8 @@ package fsm
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
@@ -35,7 +33,7 @@ type pendingRestore struct {
 	received uint64         // bytes of all commands so far
 	buffer   *upload.Upload // the bytes of RestorePart commands that no command has consumed yet
 	image    []byte         // the export's encoded state; empty before RestoreImage
-	queues   []*queue       // ascending by number; only their number, messages and memory usage are set
+	queues   queueList      // only their number, messages and memory usage are set
 
 	// Derived fields.
 	sum uint64 // hash of image and queues
@@ -58,17 +56,9 @@ func (s *state) pendingQueues() []*queue {
 // storedQueue is like anyQueue, but also finds the queues of a restore in progress.
 func (s *state) storedQueue(number uint64) *queue {
 	if s.pending != nil && number > s.pending.base {
-		return s.pending.queue(number)
+		return s.pending.queues.find(number)
 	}
 	return s.anyQueue(number)
-}
-
-// queue returns the restored queue with a number, or nil.
-func (p *pendingRestore) queue(number uint64) *queue {
-	if at, ok := slices.BinarySearchFunc(p.queues, number, func(q *queue, n uint64) int { return cmp.Compare(q.number, n) }); ok {
-		return p.queues[at]
-	}
-	return nil
 }
 
 // CheckRestore returns the refusal that BeginRestore would get now. A state is empty if it has no
@@ -240,7 +230,7 @@ var exportLimits = msgstore.Limits{Properties: 16 * maxPropertyBytes, Body: MaxB
 	Deaths: death.MaxDeaths}
 
 func (s *state) applyRestoreMessages(number uint64, b []byte) error {
-	q := s.pending.queue(s.pending.base + number)
+	q := s.pending.queues.find(s.pending.base + number)
 	if q == nil {
 		return fmt.Errorf("it has messages for the unknown queue %d", number)
 	}
@@ -261,7 +251,7 @@ func (s *state) applyRestoreShared(b []byte) error {
 	memory, err := msgstore.ImportGroups(b, exportLimits, func(number uint64) *msgstore.Queue {
 		q := changed[number]
 		if q == nil {
-			if q = p.queue(p.base + number); q == nil {
+			if q = p.queues.find(p.base + number); q == nil {
 				return nil
 			}
 			changed[number], p.sum = q, p.sum-pendingDigest(q)
@@ -284,8 +274,6 @@ func (s *state) abortRestore() {
 	s.pending = nil
 }
 
-// restoreSection is the state that image version 6 adds. Its encoded fields must never change: see
-// image_versions.go.
 type restoreSection struct {
 	IDOffset uint64
 
@@ -297,8 +285,8 @@ type restoreSection struct {
 	Queues         []uint64
 }
 
-// restoreSection captures the section. The result shares only immutable data with the state.
-func (s *state) restoreSection() restoreSection {
+// viewRestore shares only immutable data with the state.
+func (s *state) viewRestore() restoreSection {
 	i := restoreSection{IDOffset: s.idOffset}
 	if p := s.pending; p != nil {
 		i.Restoring, i.Base, i.Received = true, p.base, p.received
@@ -310,23 +298,26 @@ func (s *state) restoreSection() restoreSection {
 	return i
 }
 
-func (s *state) restorePending(i *restoreSection, queues map[uint64]*msgstore.Queue) error {
-	if s.idOffset = i.IDOffset; !i.Restoring {
+func (i *restoreSection) capture(v *saver) { *i = v.restore }
+func (i *restoreSection) renumber(offsets) {} // verifyImage refuses a restore in progress
+
+func (i *restoreSection) load(l *loader) error {
+	if l.idOffset = i.IDOffset; !i.Restoring {
 		return nil
 	}
-	s.pending = &pendingRestore{base: i.Base, buffer: upload.New()}
-	s.pending.received = i.Received
+	l.pending = &pendingRestore{base: i.Base, buffer: upload.New()}
+	l.pending.received = i.Received
 	for _, part := range i.Parts {
-		s.pending.buffer.Add(part)
+		l.pending.buffer.Add(part)
 	}
 	if len(i.Image) > 0 {
-		s.pending.setImage(i.Image)
+		l.pending.setImage(i.Image)
 	}
 	for _, number := range i.Queues {
-		if queues[number] == nil {
+		if l.messages[number] == nil {
 			return imagecheck.Missing("restored queue", number, "list of messages", number)
 		}
-		s.addPendingQueue(number, queues[number])
+		l.addPendingQueue(number, l.messages[number])
 	}
 	return nil
 }

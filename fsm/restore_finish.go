@@ -27,27 +27,28 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	if err != nil {
 		return err
 	}
-	target := s.view()
-	target.accounts = target.access.Image()
-	i.renumber(p.base, target.accounts.LastUser)
+	target := s.view().capture()
+	for _, section := range i.list() {
+		section.renumber(offsets{object: p.base, user: target.accounts.LastUser})
+	}
 	if err := i.annotated.checkMessages(queues); err != nil {
 		return err
 	}
-	if err := checkIdentifiedMessages(i.workQueues.DelayIDs, queues); err != nil {
+	if err := i.workQueues.checkMessages(queues); err != nil {
 		return err
 	}
 	if s.featureLevel >= feature.RestoredClusterName {
 		i.keepClusterName()
 	}
 	if c.ContinueClock {
-		i.continueClock(&target.image)
+		i.continueClock(target)
 	} else {
-		i.resumeClock(&target.image)
+		i.resumeClock(target)
 	}
 	// The next leader may add time that the target's wall clocks have not confirmed yet.
 	now := max(i.Clock, s.realNow()-i.v17.RealTime.Max)
-	i.keepCluster(&target.image)
-	i.keepUsers(&target.image, c.DefaultUser)
+	i.keepCluster(target)
+	i.keepUsers(target, c.DefaultUser)
 
 	entry, events, churn, enqueued, dedupLimit := s.entry, s.events.entry, s.churn, s.enqueuedBytes, s.dedup.Limit
 	s.reset()
@@ -84,44 +85,6 @@ func (s *state) messageID(position uint64) [2]uint64 {
 	return [2]uint64{s.index + s.idOffset, position}
 }
 
-// renumber adds base to the number of every object, and userBase to that of every user.
-func (i *image) renumber(base, userBase uint64) {
-	i.LastNumber += base
-	i.v11.Matches = nil // the hash does not cover them, so those of a backup are not trusted
-	for n := range i.Vhosts {
-		i.Vhosts[n].Number += base
-	}
-	for n := range i.Exchanges {
-		i.Exchanges[n].Number += base
-		i.Exchanges[n].Vhost += base
-	}
-	for n := range i.Queues {
-		i.Queues[n].Number += base
-		i.Queues[n].Vhost += base
-	}
-	for n := range i.Bindings {
-		i.Bindings[n].Source += base
-		i.Bindings[n].Destination += base
-	}
-	for n := range i.v3.StrategyExempt {
-		i.v3.StrategyExempt[n] += base
-	}
-	for n := range i.v5.Settings {
-		i.v5.Settings[n].Vhost += base
-	}
-	for n := range i.streams.Cursors {
-		i.streams.Cursors[n].Queue += base
-		i.streams.Cursors[n].Number += base
-	}
-	for n := range i.v11.Limits {
-		i.v11.Limits[n].Vhost += base
-	}
-	i.renumberTables(base, userBase)
-	for n := range i.v17.Marks {
-		i.v17.Marks[n].Queue += base
-	}
-}
-
 // keepClusterName stores the default name of the exporting cluster, which is its ID, if it has
 // federation upstreams. The queues of its links are named after it.
 func (i *image) keepClusterName() {
@@ -141,7 +104,7 @@ func (i *image) keepCluster(target *image) {
 	i.holds.Recovery, i.scale = target.holds.Recovery, target.scale
 	i.v30.DelayIDLimit = target.v30.DelayIDLimit
 	i.Cluster, i.Leader, i.Boots = target.Cluster, target.Leader, target.Boots
-	i.Cursor, i.Uploads, i.sessions, i.nativeClients.Records = [2]uint64{}, nil, sessionsSection{}, nil
+	i.Cursor, i.Uploads, i.sessions.Records, i.nativeClients.Records = [2]uint64{}, nil, nil, nil
 	for _, p := range target.v5.Parameters {
 		if p.Vhost == 0 && p.Name == LoadRecordParameter {
 			i.v5.Parameters = append(i.v5.Parameters, p)
@@ -158,6 +121,6 @@ func (i *image) keepUsers(target *image, defaultUser string) {
 	for _, v := range target.Vhosts {
 		vhosts[v.Number] = named[v.Name]
 	}
-	i.accounts.Keep(&target.accounts, vhosts, defaultUser)
+	i.accounts.rows().Keep(target.accounts.rows(), vhosts, defaultUser)
 	i.Users = slices.Concat(target.Users, i.Users)
 }

@@ -108,7 +108,8 @@ type targetedKey struct {
 func (s *state) scheduleQueueOf(target *queue, k scheduleKey) *queue {
 	q := target.vhost.newestScheduled[targetedKey{target, k}]
 	if q == nil || q.messages.Last() >= MaxScheduledSequence {
-		q = &queue{number: s.nextNumber(), vhost: target.vhost, durable: true, unusedSince: s.clock, arguments: k.arguments(target)}
+		q = &queue{number: s.nextNumber(), vhost: target.vhost, durable: true, arguments: k.arguments(target),
+			queueState: queueState{unusedSince: s.clock}}
 		s.insertQueue(q)
 	}
 	return q

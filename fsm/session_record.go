@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/tables/clients"
 )
 
 // SessionRecord marks a session that outlives a leadership. A recorded session keeps its exclusive
@@ -130,10 +131,8 @@ func (s *state) applySteps(list []Step) {
 	s.entry.steps = list
 }
 
-// sessionsSection is the state that image version 7 adds. Its encoded fields, and those of its rows, must
-// never change: see image_versions.go.
 type sessionsSection struct {
-	Records []sessionImage // sorted by session when encoded
+	Records []sessionImage // sorted by session
 }
 
 type sessionImage struct {
@@ -144,15 +143,33 @@ type sessionImage struct {
 
 func (i sessionImage) session() Session { return Session{Term: i.Term, Number: i.Number} }
 
-func (t *sessionRecords) view() (i sessionsSection) {
+func (t *sessionRecords) view() (list []sessionImage) {
 	for id, r := range t.byID {
-		i.Records = append(i.Records, sessionImage{Term: id.Term, Number: id.Number, Holder: r.Holder, Late: r.Late})
+		list = append(list, sessionImage{Term: id.Term, Number: id.Number, Holder: r.Holder, Late: r.Late})
 	}
-	return i
+	return list
 }
 
-func (t *sessionRecords) load(i *sessionsSection) {
+func (i *sessionsSection) capture(v *saver) {
+	i.Records = slices.SortedFunc(slices.Values(v.records),
+		func(a, b sessionImage) int { return compareSessions(a.session(), b.session()) })
+}
+
+func (i *sessionsSection) renumber(offsets) {} // keepCluster drops the records
+
+func (i *sessionsSection) load(l *loader) error {
 	for _, r := range i.Records {
-		t.put(SessionRecord{Session: r.session(), Holder: r.Holder, Late: r.Late})
+		l.records.put(SessionRecord{Session: r.session(), Holder: r.Holder, Late: r.Late})
 	}
+	return nil
+}
+
+type clientsSection clients.Image
+
+func (i *clientsSection) capture(v *saver) { *i = clientsSection(v.clients.Image()) }
+func (i *clientsSection) renumber(offsets) {} // keepCluster drops the records
+
+func (i *clientsSection) load(l *loader) error {
+	l.clients.Load((*clients.Image)(i))
+	return nil
 }

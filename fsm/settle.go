@@ -62,11 +62,6 @@ func (s *state) recordCounts(q *queue, sequence uint64, n annotation.Counts) boo
 	return err == nil
 }
 
-// uncountedImage is the uncountedUpto of a queue in a snapshot.
-type uncountedImage struct {
-	Queue, Upto uint64
-}
-
 // putCounts stores the counts of a message until it leaves q.
 func (s *state) putCounts(q *queue, sequence uint64, n annotation.Counts) error {
 	if err := s.failures.Put(q.vhost.number, q.annotationKey(sequence), n.Fields(), 0); err != nil {
@@ -130,4 +125,32 @@ func (s *state) applySettle(c *Settle) Result {
 		s.enforceLimits(q)
 	}
 	return Result{Messages: n}
+}
+
+// uncountedImages holds the uncountedUpto of queues, ascending by queue.
+type uncountedImages []uncountedImage
+
+type uncountedImage struct{ Queue, Upto uint64 }
+
+func (i *uncountedImages) capture(v *saver) {
+	for _, q := range v.queues {
+		if q.uncountedUpto != 0 {
+			*i = append(*i, uncountedImage{Queue: q.fixed.number, Upto: q.uncountedUpto})
+		}
+	}
+}
+
+func (i *uncountedImages) renumber(by offsets) {
+	for n := range *i {
+		(*i)[n].Queue += by.object
+	}
+}
+
+func (i *uncountedImages) load(l *loader) error {
+	for _, u := range *i {
+		if q := l.newQueues.find(u.Queue); q != nil {
+			q.uncountedUpto = u.Upto
+		}
+	}
+	return nil
 }

@@ -122,7 +122,7 @@ func (m *Machine) takeSnapshot() (*snapshot, error) {
 // captureSnapshot implements takeSnapshot, appending to the given buffers. The caller must hold m.mu.
 func captureSnapshot(m *Machine, queues []queueView, messages []msgstore.QueueView) *snapshot {
 	files, view := m.files, stateOf(m).viewWithoutQueues()
-	s := &snapshot{index: view.Index}
+	s := &snapshot{index: view.index}
 	s.State, s.Files, s.Views, view.queues = view.pieces, files, messages, queues
 	add := func(q *queue) {
 		s.Views = append(s.Views, q.messages.View(q.number))

@@ -22,25 +22,9 @@ import (
 // covered by the state hash and by snapshots, except those marked as derived or scratch. Machine.mu
 // guards the state.
 type state struct {
-	index, term uint64 // the last applied entry
-	clock       int64  // the cluster clock in ms; only a restore turns it back (rule 14)
-	realTime    realtime.Table
-	cluster     string       // cluster ID; empty before FoundCluster
-	leader      string       // the leader named by the last LeaderStarted or LeaderResumed
-	boots       []MemberBoot // members' boot IDs in recording order, one per server, at most maxBoots
-	lastNumber  uint64       // last number assigned to a vhost, exchange or queue (rule 2)
-	cursor      dropCursor   // where DropTransient resumes
-	counters    counters
-	trimmed     uint64 // messages that the retention of streams has removed
-
-	featureLevel   uint16   // see feature_level.go
-	strategyExempt []uint64 // sorted numbers of the classic queues that still follow dead-letter-strategy
-
-	pending  *pendingRestore // nil unless a restore is in progress
-	idOffset uint64          // added to the index in message IDs, which keeps them above restored ones
-	recovery string          // the ID of the last RecordRecovery
-
+	globals
 	tables
+	pending *pendingRestore // nil unless a restore is in progress
 
 	// Derived indexes and totals.
 	vhosts          map[uint64]*vhost
@@ -87,6 +71,26 @@ type state struct {
 	patterns *pattern.Cache
 	publish  Publish
 	settle   Settle
+}
+
+// globals holds the stored values that belong to no object. A view copies it whole.
+type globals struct {
+	index, term uint64 // the last applied entry
+	clock       int64  // the cluster clock in ms; only a restore turns it back (rule 14)
+	realTime    realtime.Table
+	cluster     string       // cluster ID; empty before FoundCluster
+	leader      string       // the leader named by the last LeaderStarted or LeaderResumed
+	boots       []MemberBoot // members' boot IDs in recording order, one per server, at most maxBoots
+	lastNumber  uint64       // last number assigned to a vhost, exchange or queue (rule 2)
+	cursor      dropCursor   // where DropTransient resumes
+	counters    counters
+	trimmed     uint64 // messages that the retention of streams has removed
+
+	featureLevel   uint16   // see feature_level.go
+	strategyExempt []uint64 // sorted numbers of the classic queues that still follow dead-letter-strategy
+
+	idOffset uint64 // added to the index in message IDs, which keeps them above restored ones
+	recovery string // the ID of the last RecordRecovery
 }
 
 // counters holds the event counts since the cluster was created.
@@ -184,28 +188,17 @@ type exchange struct {
 
 // queue is an AMQP queue and its messages.
 type queue struct {
-	number         uint64
-	vhost          *vhost
-	name           string
-	durable        bool // always false for an exclusive queue
-	exclusive      bool
-	autoDelete     bool
-	arguments      []byte
-	owner          Session    // set only for an exclusive queue
-	mark           uint64     // highest sequence that the leader may deliver in this term (rule 11)
-	redeliveryMark uint64     // messages up to this sequence may have been delivered in an earlier term
-	marks          *marks.Set // takes the place of both from LevelMarkRuns on
-	hadConsumer    bool
-	inUse          bool
-	unusedSince    int64  // time of the last use in Unix ms; 0 while in use
-	pendingClaims  uint64 // number of future messages reserved for waiting consumers; see Claim
-	uncountedUpto  uint64 // last sequence whose counts did not fit into state.failures
-	paused         bool   // see PauseQueue
-	draining       bool   // deleted, but still has messages awaiting dead-lettering
-	messages       msgstore.Queue
-	stream         *streamState       // nil unless the queue is a stream
-	mqtt           *mqttsession.Queue // nil unless the queue belongs to MQTT, and below LevelMQTTQueues
-	hold           *hold.Queue        // nil unless a restore or a recovery has held the queue
+	number     uint64
+	vhost      *vhost
+	name       string
+	durable    bool // always false for an exclusive queue
+	exclusive  bool
+	autoDelete bool
+	arguments  []byte
+	owner      Session // set only for an exclusive queue
+	queueState
+	messages msgstore.Queue
+	stream   *streamState // nil unless the queue is a stream
 
 	// Derived fields.
 	policyDefinition []byte // the policy settings that act on this queue
@@ -238,6 +231,23 @@ type queue struct {
 	grown            bool     // the current entry added messages; listed in applyContext.grown
 	died             bool     // the current entry produced dead letters; listed in applyContext.died
 	gone             bool
+}
+
+// queueState holds the stored fields of a queue that can change. A view copies it whole, so what it
+// points to is immutable, except for mqtt.
+type queueState struct {
+	mark           uint64     // highest sequence that the leader may deliver in this term (rule 11)
+	redeliveryMark uint64     // messages up to this sequence may have been delivered in an earlier term
+	marks          *marks.Set // takes the place of both from LevelMarkRuns on
+	hadConsumer    bool
+	inUse          bool
+	unusedSince    int64              // time of the last use in Unix ms; 0 while in use
+	pendingClaims  uint64             // number of future messages reserved for waiting consumers; see Claim
+	uncountedUpto  uint64             // last sequence whose counts did not fit into state.failures
+	paused         bool               // see PauseQueue
+	draining       bool               // deleted, but still has messages awaiting dead-lettering
+	mqtt           *mqttsession.Queue // nil unless the queue belongs to MQTT, and below LevelMQTTQueues
+	hold           *hold.Queue        // nil unless a restore or a recovery has held the queue
 }
 
 // bindingKey identifies a binding. source and destination are object numbers.

@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"slices"
-
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
 	"github.com/warrenmq/warren/fsm/internal/base/scale"
 	"github.com/warrenmq/warren/fsm/internal/tables/access"
@@ -81,119 +79,51 @@ func (t *tables) deleteVhost(number uint64, name string) {
 	t.retained.DeleteVhost(number)
 }
 
-// tablesView holds the tables that are too large to copy while Apply waits.
+// tablesView holds copies of the small tables, and views of those that are too large to copy while
+// Apply waits.
 type tablesView struct {
-	access                access.View
+	access             access.View
+	parameters         parameters.Images
+	shovels, upstreams parameters.Records
+	linksHeld          bool
+	policies           policy.Images
+	keptPolicies       policy.KeptImages
+	combinable         policy.CombinableImages
+	scale              scale.Factor
+	delayIDLimit       uint32
+	lastStamp          uint64
+	clientTables
+}
+
+// clientTables holds the tables about connections and messages, which a Draft omits.
+type clientTables struct {
+	records               []sessionImage
+	clients               clients.View
+	uploads               []upload.Image
 	windows               dedup.View
 	producers             producer.View
 	annotations, failures annotation.View
 	mqttSessions          keyed.View[mqttsession.Session]
 	retained              keyed.View[retained.Message]
-	clients               clients.View
 	delayIDs              delayid.View
 }
 
-// view copies the small tables into i, and returns the others.
-func (t *tables) view(i *image) tablesView {
-	i.v5.Parameters, i.v11.Shovels, i.federation.Upstreams = t.parameters.View()
-	i.linkHold.LinksHeld = t.parameters.LinksHeld()
-	i.Policies, i.keptPolicies.Kept, i.v30.Combinable = t.policies.View()
-	i.sessions, i.Uploads, i.scale = t.records.view(), t.uploads.View(), t.scale
-	i.v30.DelayIDLimit = t.delayIDs.Limit
-	return tablesView{t.access.View(), t.dedup.View(), t.producers.View(), t.annotations.View(), t.failures.View(),
-		t.mqttSessions.View(), t.retained.View(), t.clients.View(), t.delayIDs.View()}
+func (t *tables) view() tablesView {
+	v := tablesView{access: t.access.View(), linksHeld: t.parameters.LinksHeld(), scale: t.scale,
+		delayIDLimit: t.delayIDs.Limit, lastStamp: t.producers.LastStamp}
+	v.parameters, v.shovels, v.upstreams = t.parameters.View()
+	v.policies, v.keptPolicies, v.combinable = t.policies.View()
+	v.clientTables = clientTables{t.records.view(), t.clients.View(), t.uploads.View(), t.dedup.View(), t.producers.View(),
+		t.annotations.View(), t.failures.View(), t.mqttSessions.View(), t.retained.View(), t.delayIDs.View()}
+	return v
 }
 
-// addTo completes a copy of the image that view has filled. It needs no lock.
-func (v *tablesView) addTo(i *image) {
-	i.accounts, i.Windows = v.access.Image(), v.windows.Images()
-	i.v5.Parameters, i.sessions.Records = i.v5.Parameters.Sorted(), slices.Clone(i.sessions.Records)
-	i.nativeClients = v.clients.Image()
-	i.workQueues.DelayIDs, i.v30.DelayOrigins = v.delayIDs.Images()
-	i.Producers, i.v11.ProducerVhosts = v.producers.Images()
-	i.annotated.Annotations = append(v.annotations.Images(), v.failures.Images()...)
-	i.mqtt = mqttSection{Sessions: v.mqttSessions.Values(), Retained: v.retained.Values()}
-	for n := range i.mqtt.Sessions {
-		i.mqttQueues.Former = append(i.mqttQueues.Former, i.mqtt.Sessions[n].Former())
-		i.holds.Sessions = append(i.holds.Sessions, i.mqtt.Sessions[n].HeldUntil())
-	}
-}
+type scaleSection scale.Factor
 
-// loadBeforeTopology loads the tables that need only the vhosts.
-func (t *tables) loadBeforeTopology(i *image) error {
-	t.scale, t.delayIDs.Limit = i.scale, i.v30.DelayIDLimit
-	t.records.load(&i.sessions)
-	t.clients.Load(&i.nativeClients)
-	t.parameters.HoldLinks(i.linkHold.LinksHeld)
-	if err := t.access.Load(&i.accounts); err != nil {
-		return err
-	}
-	if err := t.parameters.Load(i.v5.Parameters, i.v11.Shovels, i.federation.Upstreams); err != nil {
-		return err
-	}
-	return t.policies.Load(i.Policies, i.keptPolicies.Kept, i.v30.Combinable, i.v3.FeatureLevel)
-}
+func (i *scaleSection) capture(v *saver) { *i = scaleSection(v.scale) }
+func (i *scaleSection) renumber(offsets) {}
 
-// loadAfterTopology loads the other tables, once the exchanges and queues exist.
-func (s *state) loadAfterTopology(i *image) error {
-	for n, p := range i.Producers {
-		if err := s.restoreProducer(i.producerVhost(n), p); err != nil {
-			return err
-		}
-	}
-	if err := s.dedup.Load(i.Windows); err != nil {
-		return err
-	}
-	s.uploads.Load(i.Uploads)
-	if err := s.restoreAnnotations(&i.annotated); err != nil {
-		return err
-	}
-	if err := s.restoreDelayIDs(i.workQueues.DelayIDs, i.v30.DelayOrigins); err != nil {
-		return err
-	}
-	return s.restoreMQTT(&i.mqtt, i.mqttQueues.Former, i.holds.Sessions)
-}
-
-// checkTables validates what loading the tables of a backup would not.
-func (c *imageCheck) checkTables() {
-	c.Policies.Check(&c.Report)
-	c.v30.Combinable.Check(&c.Report)
-	c.Windows.Check(&c.Report)
-	c.keptPolicies.Kept.Check(&c.Report, c.LastNumber)
-	c.checkProducers()
-	c.accounts.Check(&c.Report, c.v3.FeatureLevel)
-}
-
-func (i *image) renumberTables(base, userBase uint64) {
-	i.accounts.Renumber(base, userBase)
-	i.v5.Parameters.Renumber(base)
-	i.v11.Shovels.Renumber(base)
-	i.federation.Upstreams.Renumber(base)
-	i.Policies.Renumber(base)
-	i.keptPolicies.Kept.Renumber(base)
-	i.v30.Combinable.Renumber(base)
-	i.Windows.Renumber(base)
-	for n, vhost := range i.v11.ProducerVhosts {
-		if vhost != producer.Unscoped {
-			i.v11.ProducerVhosts[n] += base
-		}
-	}
-	for n := range i.annotated.Annotations {
-		i.annotated.Annotations[n].Queue += base
-	}
-	for n := range i.workQueues.DelayIDs {
-		i.workQueues.DelayIDs[n].Queue += base
-	}
-	i.mqtt.renumber(base)
-	i.mqttQueues.renumber(base)
-	i.holds.Renumber(base)
-	for n := range i.workQueues.Paused {
-		i.workQueues.Paused[n] += base
-	}
-	for n := range i.v30.Uncounted {
-		i.v30.Uncounted[n].Queue += base
-	}
-	for n := range i.earlierTTLs {
-		i.earlierTTLs[n].Queue += base
-	}
+func (i *scaleSection) load(l *loader) error {
+	l.scale = scale.Factor(*i)
+	return nil
 }

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"maps"
 	"slices"
 	"strings"
 
@@ -182,11 +181,9 @@ func (m *Machine) VhostSettings(vhost uint64) (settings VhostSettings) {
 	return settings
 }
 
-// sectionV5 is the state that image version 5 adds. Its encoded fields, and those of its rows, must
-// never change: see image_versions.go.
 type sectionV5 struct {
 	Settings   []vhostSettingsImage // sorted by vhost; only vhosts whose settings are not the defaults
-	Parameters parameters.Images    // sorted by vhost, component and name when encoded
+	Parameters parameters.Images    // sorted by vhost, component and name
 }
 
 type vhostSettingsImage struct {
@@ -197,26 +194,31 @@ type vhostSettingsImage struct {
 	DelayByExchange, Protected, Tracing bool
 }
 
-// sectionV5 captures the section. The result shares only immutable data with the state.
-func (s *state) sectionV5() (i sectionV5) {
-	for _, number := range slices.Sorted(maps.Keys(s.vhosts)) {
-		if x := s.vhosts[number].settings; !x.Equal(VhostSettings{}) {
-			i.Settings = append(i.Settings, vhostSettingsImage{Vhost: number, Description: x.Description,
+func (i *sectionV5) capture(v *saver) {
+	for _, vhost := range v.vhosts {
+		if x := vhost.settings; !x.Equal(VhostSettings{}) {
+			i.Settings = append(i.Settings, vhostSettingsImage{Vhost: vhost.number, Description: x.Description,
 				Tags: x.Tags, DefaultQueueType: x.DefaultQueueType, DelayByExchange: x.DelayByExchange,
 				Protected: x.Protected, Tracing: x.Tracing})
 		}
 	}
-	return i
+	i.Parameters = v.parameters.Sorted()
 }
 
-// restoreSectionV5 adds the section to a state that has its vhosts.
-func (s *state) restoreSectionV5(i *sectionV5) error {
+func (i *sectionV5) renumber(by offsets) {
+	for n := range i.Settings {
+		i.Settings[n].Vhost += by.object
+	}
+	i.Parameters.Renumber(by.object)
+}
+
+func (i *sectionV5) loadSettings(l *loader) error {
 	for n, x := range i.Settings {
-		v := s.vhosts[x.Vhost]
+		v := l.vhosts[x.Vhost]
 		if v == nil {
 			return imagecheck.Missing("vhost settings", uint64(n), "vhost", x.Vhost)
 		}
-		s.setVhostSettings(v, VhostSettings{Description: x.Description, Tags: x.Tags,
+		l.setVhostSettings(v, VhostSettings{Description: x.Description, Tags: x.Tags,
 			DefaultQueueType: x.DefaultQueueType, DelayByExchange: x.DelayByExchange,
 			Protected: x.Protected, Tracing: x.Tracing})
 	}

@@ -1,9 +1,12 @@
 package fsm
 
 import (
+	"slices"
+
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
 )
 
 // DeliveryRules holds what restricts and orders the deliveries of a queue. The leader enforces it.
@@ -105,4 +108,34 @@ func keyText(m *Message, by string) string {
 		text = (&table.Field{Tag: tag, Value: value[:min(len(value), maxKeyText)]}).Text()
 	}
 	return text[:min(len(text), maxKeyText)]
+}
+
+type workQueuesSection struct {
+	Paused   []uint64        // queue numbers, ascending
+	DelayIDs []delayid.Image // loaded in delay_id.go
+}
+
+func (i *workQueuesSection) capture(v *saver) {
+	for _, q := range v.queues {
+		if q.paused {
+			i.Paused = append(i.Paused, q.fixed.number)
+		}
+	}
+	i.DelayIDs, v.image.v30.DelayOrigins = v.delayIDs.Images()
+}
+
+func (i *workQueuesSection) renumber(by offsets) {
+	for n := range i.Paused {
+		i.Paused[n] += by.object
+	}
+	for n := range i.DelayIDs {
+		i.DelayIDs[n].Queue += by.object
+	}
+}
+
+func (i *workQueuesSection) loadPaused(l *loader) error {
+	for _, q := range l.newQueues {
+		_, q.paused = slices.BinarySearch(i.Paused, q.number)
+	}
+	return nil
 }

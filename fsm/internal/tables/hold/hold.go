@@ -93,26 +93,3 @@ func (h *Queue) Mix(sum uint64) uint64 {
 	}
 	return digest.Mix(digest.Mix(digest.Mix(sum, uint64(h.Until)), h.Surplus), h.SurplusBytes)
 }
-
-// Image is the part of a snapshot that records holds. Its fields never change.
-type Image struct {
-	Recovery string  // the ID of the last RecordRecovery
-	Queues   []Queue // ascending by number
-	Sessions []int64 // for each MQTT session of the snapshot, the end of its hold or 0
-}
-
-// ByNumber returns copies of the holds on queues.
-func (i *Image) ByNumber() map[uint64]*Queue {
-	holds := make(map[uint64]*Queue, len(i.Queues))
-	for _, h := range i.Queues {
-		holds[h.Number] = &h
-	}
-	return holds
-}
-
-// Renumber adds base to the numbers of queues.
-func (i *Image) Renumber(base uint64) {
-	for n := range i.Queues {
-		i.Queues[n].Number += base
-	}
-}
