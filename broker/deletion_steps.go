@@ -65,9 +65,6 @@ func (s *Session) deleteExclusiveQueues() {
 	}
 }
 
-// levelTombstones is the feature level from which every leader knows tombstoneOf.
-const levelTombstones = 8
-
 // tombstoneOf returns the ID of the record that keeps a recorded session from resuming. It sorts
 // after the session's own, so a new leader removes it last.
 func tombstoneOf(id fsm.Session) fsm.Session {
@@ -80,7 +77,7 @@ func tombstoneOf(id fsm.Session) fsm.Session {
 // many queues are deleted one by one behind a tombstone.
 func forcedEnd(machine *fsm.Machine, id fsm.Session, holder string) []fsm.Command {
 	gone, deletions := fsm.ClientGone{Session: id}, machine.ExclusiveDeletions(id)
-	if len(deletions) <= term.DropStep || machine.FeatureLevel() < levelTombstones {
+	if len(deletions) <= term.DropStep || machine.FeatureLevel() < fsm.LevelTombstones {
 		return []fsm.Command{gone}
 	}
 	tombstone := fsm.OpenSession{Session: tombstoneOf(id), Holder: holder}

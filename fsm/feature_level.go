@@ -59,23 +59,35 @@ var featureLevels = []featureLevel{
 
 // The levels that other packages depend on. Package [feature] documents each.
 const (
-	LevelSessions        = feature.Sessions
-	LevelStreams         = feature.Streams
-	LevelOnce            = feature.Once
-	LevelScopedProducers = feature.ScopedProducers
-	LevelAMQP10          = feature.AMQP10
-	LevelMQTT            = feature.MQTT
-	LevelFederation      = feature.Federation
-	LevelClockOffset     = feature.ClockOffset
-	LevelMarkRuns        = feature.MarkRuns
-	LevelDeferral        = feature.Deferral
-	LevelMQTTQueues      = feature.MQTTQueues
-	LevelRequeue         = feature.Requeue
-	LevelSTOMP           = feature.STOMP
-	LevelClients         = feature.Clients
-	LevelHold            = feature.Hold
-	LevelWorkQueues      = feature.WorkQueues
-	LevelCopyOrigins     = feature.CopyOrigins
+	LevelParameters       = feature.Parameters
+	LevelSessions         = feature.Sessions
+	LevelBudgets          = feature.Budgets
+	LevelStreams          = feature.Streams
+	LevelOnce             = feature.Once
+	LevelStreamPolicies   = feature.StreamPolicies
+	LevelTombstones       = feature.Tombstones
+	LevelScopedProducers  = feature.ScopedProducers
+	LevelVhostAlarms      = feature.VhostAlarms
+	LevelAMQP10           = feature.AMQP10
+	LevelMQTT             = feature.MQTT
+	LevelFederation       = feature.Federation
+	LevelClockOffset      = feature.ClockOffset
+	LevelMarkRuns         = feature.MarkRuns
+	LevelDeferral         = feature.Deferral
+	LevelAliases          = feature.Aliases
+	LevelMQTTQueues       = feature.MQTTQueues
+	LevelRequeue          = feature.Requeue
+	LevelSessionInfo      = feature.SessionInfo
+	LevelSeveralChannels  = feature.SeveralChannels
+	LevelSTOMP            = feature.STOMP
+	LevelClients          = feature.Clients
+	LevelHold             = feature.Hold
+	LevelWorkQueues       = feature.WorkQueues
+	LevelHistorySync      = feature.HistorySync
+	LevelHTTPAuth         = feature.HTTPAuth
+	LevelCombinedPolicies = feature.CombinedPolicies
+	LevelCopyOrigins      = feature.CopyOrigins
+	LevelGuards           = feature.Guards
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

@@ -13,9 +13,6 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 )
 
-// LevelGuards is the feature level of Previewed.
-const LevelGuards = feature.Guards
-
 // hiddenQueues returns the queues that hold further messages for q, and are deleted with it, in no
 // order.
 func (q *queue) hiddenQueues() []*queue {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
@@ -112,9 +111,9 @@ func (t *transaction) apply() error {
 	if err := t.failure.Load(); err != nil { // nothing was proposed, so it must not count as an interruption
 		return amqp10.Errorf(amqp10.TransactionRollback, "%s", err.Description)
 	}
-	if len(t.retired) > 1 && s.conn.server.config.FeatureLevel() < frontend.LevelSeveralChannels {
+	if len(t.retired) > 1 && s.conn.server.config.FeatureLevel() < fsm.LevelSeveralChannels {
 		return amqp10.Errorf(amqp10.NotImplemented, "settling deliveries of several sessions needs feature level %d: "+
-			"upgrade every node and unset --max-feature-level", frontend.LevelSeveralChannels)
+			"upgrade every node and unset --max-feature-level", fsm.LevelSeveralChannels)
 	}
 	for queue := range t.queues { // a commit would drop their messages, which cannot be released any more
 		if err := s.checkQueue(queue); err != nil {

@@ -18,9 +18,6 @@ import (
 // for certificates or tokens, and an entry of the same name must not gain its permissions.
 const ldapTag = "ldap"
 
-// levelAliases is the feature level from which every node can decode an identity with an alias.
-const levelAliases = 17
-
 // nativePatience gets the answer to a native client before it abandons its handshake after 2 s.
 const nativePatience = 1500 * time.Millisecond
 
@@ -70,7 +67,7 @@ func (a *Authenticator) userCheck(ctx context.Context, l Login, attempt throttle
 			return nil, failure
 		}
 		id, refusal = a.directory.ldapIdentity(l.User, user, isLoopback(l.Peer))
-		if id != nil && id.Name != l.User && a.directory.state.FeatureLevel() >= levelAliases {
+		if id != nil && id.Name != l.User && a.directory.state.FeatureLevel() >= fsm.LevelAliases {
 			id.alias = strings.Clone(l.User) // which may share its memory with the password
 		}
 		return id, refusal

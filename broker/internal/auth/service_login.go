@@ -13,10 +13,8 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/broker/internal/socket/netio"
+	"github.com/warrenmq/warren/fsm"
 )
-
-// levelService is the feature level from which every node can decode the identity of a serviceUser.
-const levelService = 27
 
 // ServiceUnavailable tells a client that the web service has not decided.
 const ServiceUnavailable = "the authentication service is unavailable; try again later, or see the node's log"
@@ -51,9 +49,9 @@ func (a *Authenticator) askService(ctx context.Context, l Login, attempt throttl
 	}
 	waiting, end := a.providerWaits.begin(ctx)
 	defer end()
-	if !AwaitLevel(waiting, a.directory.state.FeatureLevel, levelService) {
+	if !AwaitLevel(waiting, a.directory.state.FeatureLevel, fsm.LevelHTTPAuth) {
 		return nil, explain(Unavailable, fmt.Sprintf("HTTP authentication needs feature level %d: upgrade every node "+
-			"and unset --max-feature-level", levelService))
+			"and unset --max-feature-level", fsm.LevelHTTPAuth))
 	}
 	tags, err := a.service.Login(waiting, question)
 	switch {

@@ -3,15 +3,11 @@ package frontend
 import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/frontend/holder"
-	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/fsm"
 )
 
 // A shared transaction takes work from all channels of a session. The channel that created it buffers
 // that work, and runs the commit. It needs the holder.
-
-// LevelSeveralChannels is the feature level from which a commit may settle deliveries of several channels.
-const LevelSeveralChannels = link.LevelSeveralChannels
 
 // NewTransaction returns a shared transaction. Work that it refuses is reported to refused, and does
 // not fail the channel. The protocol must then roll back.

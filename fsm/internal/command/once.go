@@ -12,8 +12,6 @@ type Once struct {
 	Vhost   uint64  // the client's vhost, within which Client is unique, or 0; needs feature level 9
 }
 
-const levelOnceVhost = 9
-
 func (Once) opcode() Opcode { return OpOnce }
 
 func (c Once) appendTo(b []byte) []byte {

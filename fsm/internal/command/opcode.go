@@ -196,7 +196,7 @@ func init() {
 		OpDeleteCorrupt:         {level: 15, decode: decodeDeleteCorrupt},
 		OpPublishOrDefer:        {level: 16, decode: decodePublishOrDefer},
 		OpChangeSubscriptions:   {level: 17, decode: decodeChangeSubscriptions},
-		OpReleaseLinks:          {level: levelLinkHold, decode: decodeReleaseLinks},
+		OpReleaseLinks:          {level: feature.LinkHold, decode: decodeReleaseLinks},
 		OpRestoreShared:         {level: 18, decode: decodeRestoreShared},
 		OpRecordClient:          {level: 20, decode: decodeRecordClient},
 		OpRecordRecovery:        {level: feature.Hold, decode: decodeRecordRecovery},
@@ -222,7 +222,7 @@ func RequiredLevel(c Command) uint16 {
 			return feature.VhostSetup
 		}
 		if c.Vhost != 0 {
-			return levelOnceVhost
+			return feature.ScopedProducers
 		}
 	case *Once:
 		return RequiredLevel(*c)
@@ -249,7 +249,7 @@ func RequiredLevel(c Command) uint16 {
 			return feature.Hold
 		}
 		if c.HoldLinks {
-			return levelLinkHold
+			return feature.LinkHold
 		}
 	case *FinishRestore:
 		return RequiredLevel(*c)

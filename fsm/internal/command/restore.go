@@ -103,8 +103,6 @@ type FinishRestore struct {
 	ContinueClock bool
 }
 
-const levelLinkHold = 18
-
 func (FinishRestore) opcode() Opcode { return OpFinishRestore }
 
 func (c FinishRestore) appendTo(b []byte) []byte {

@@ -13,10 +13,8 @@ import (
 )
 
 const (
-	// recordLevel is the feature level from which a loadRecord can be stored.
-	recordLevel = 3
-	// loadPatience is how long a new cluster waits for recordLevel before it serves clients, and how
-	// long a follower waits for the leader's import before it is ready.
+	// loadPatience is how long a new cluster waits for fsm.LevelParameters before it serves clients,
+	// and how long a follower waits for the leader's import before it is ready.
 	loadPatience   = 5 * time.Second
 	loadPoll       = 100 * time.Millisecond
 	maxLoggedNotes = 200 // of each kind, per import
@@ -35,7 +33,7 @@ type Loader struct {
 	keepGuest bool
 	failed    chan error  // capacity 1; see Failed
 	first     atomic.Bool // this node found the cluster unused, and has not completed an import since
-	deferred  atomic.Bool // the import waits for recordLevel
+	deferred  atomic.Bool // the import waits for fsm.LevelParameters
 	settled   atomic.Bool // see Pending
 }
 
@@ -85,7 +83,7 @@ func (l *Loader) Prepare(ctx context.Context, state *fsm.Machine, i *broker.Impo
 			return err
 		}
 	}
-	if state.FeatureLevel() < recordLevel && !cold && !l.first.Load() {
+	if state.FeatureLevel() < fsm.LevelParameters && !cold && !l.first.Load() {
 		l.postpone(state)
 		return nil
 	}
@@ -97,7 +95,7 @@ func (l *Loader) Prepare(ctx context.Context, state *fsm.Machine, i *broker.Impo
 		return err
 	}
 	switch {
-	case state.FeatureLevel() < recordLevel:
+	case state.FeatureLevel() < fsm.LevelParameters:
 		l.postpone(state)
 	case l.first.Load():
 		return l.stopNode(ctx, err)
@@ -128,11 +126,11 @@ func (l *Loader) isUnused(state *fsm.Machine) bool {
 // awaitRecordLevel raises the feature level for up to loadPatience. A member that has just joined
 // may not have answered the first poll.
 func awaitRecordLevel(ctx context.Context, state *fsm.Machine, i *broker.Importer) error {
-	for end := time.Now().Add(loadPatience); state.FeatureLevel() < recordLevel && time.Now().Before(end); {
+	for end := time.Now().Add(loadPatience); state.FeatureLevel() < fsm.LevelParameters && time.Now().Before(end); {
 		if err := i.RaiseFeatureLevel(ctx); err != nil {
 			return err
 		}
-		if state.FeatureLevel() < recordLevel && !pause(ctx) {
+		if state.FeatureLevel() < fsm.LevelParameters && !pause(ctx) {
 			return ctx.Err()
 		}
 	}
@@ -152,7 +150,7 @@ func pause(ctx context.Context) bool {
 func (l *Loader) postpone(state *fsm.Machine) {
 	l.deferred.Store(true)
 	l.log.Warn("definitions are not loaded until the feature level rises; upgrade every node and unset "+
-		"--max-feature-level", "feature_level", state.FeatureLevel(), "needed", recordLevel)
+		"--max-feature-level", "feature_level", state.FeatureLevel(), "needed", fsm.LevelParameters)
 }
 
 func (l *Loader) logFailure(err error) {
@@ -173,7 +171,7 @@ func (l *Loader) load(ctx context.Context, state *fsm.Machine, i *broker.Importe
 	if err != nil {
 		return err
 	}
-	if state.FeatureLevel() >= recordLevel {
+	if state.FeatureLevel() >= fsm.LevelParameters {
 		if err := i.Apply(ctx, []broker.Change{readLoadRecord(state).adding(l.digest, time.Now())}); err != nil {
 			if seeding { // a later leader would restore the seed's users
 				return err
@@ -227,7 +225,7 @@ func (l *Loader) Run(ctx context.Context, b *broker.Broker, state *fsm.Machine) 
 				l.settle(b, state)
 			}
 		}
-		if l.deferred.Load() && state.FeatureLevel() >= recordLevel && b.Where().Serving {
+		if l.deferred.Load() && state.FeatureLevel() >= fsm.LevelParameters && b.Where().Serving {
 			l.resume(ctx, b, state)
 		}
 	}

@@ -88,7 +88,7 @@ type ownedOperation struct {
 
 // CommitAcross is Commit for settlements that other channels of the session have taken. owners holds
 // those channels by the index of the operation. If one has closed, the commit is refused. Settlements
-// of more than one channel need link.LevelSeveralChannels.
+// of more than one channel need fsm.LevelSeveralChannels.
 func CommitAcross(ctx context.Context, ch *Channel, operations []broker.Operation, owners map[int]*Channel) (fsm.Result, error) {
 	var logged []ownedOperation // all but the direct replies
 	via := ch                   // any channel can publish, so the request names one that settles

@@ -17,12 +17,11 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/fsm"
 )
 
 const (
 	streamHistory cluster.StreamKind = 32
-	// firstLevel is the highest feature level of the first release that serves the stream.
-	firstLevel = 25
 
 	firstRetry = 50 * time.Millisecond // a node that has just started may not know its peers yet
 
@@ -80,7 +79,7 @@ func copyUntil(ctx context.Context, changed <-chan struct{}, node Node, h *traff
 		for _, m := range node.Members() {
 			wanted := m.Server == l.Server || l.Local && !answered[m.Server]
 			if wanted && m.Server != node.Self().Server {
-				answered[m.Server] = m.Commands >= firstLevel && fetch(ctx, node, m.Server, h) == nil
+				answered[m.Server] = m.Commands >= fsm.LevelHistorySync && fetch(ctx, node, m.Server, h) == nil
 				complete = complete && answered[m.Server]
 			}
 		}

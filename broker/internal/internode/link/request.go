@@ -143,11 +143,8 @@ type Operation struct {
 	Publication *Publication // nil for a settlement
 	Kind        fsm.SettleKind
 	Tags        []fsm.Run
-	Channel     uint32 `msgpack:",omitempty"` // of Tags, unless that is the request's; from LevelSeveralChannels
+	Channel     uint32 `msgpack:",omitempty"` // of Tags, unless that is the request's; from fsm.LevelSeveralChannels
 }
-
-// LevelSeveralChannels is the feature level from which a commit may settle deliveries of several channels.
-const LevelSeveralChannels = 17
 
 // Client mirrors broker.Client.
 type Client struct {

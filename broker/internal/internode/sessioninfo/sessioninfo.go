@@ -14,12 +14,11 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/fsm"
 )
 
 const (
 	streamSessions cluster.StreamKind = 29
-	// firstLevel is the highest feature level of the first release that serves the stream.
-	firstLevel = 17
 
 	timeout         = 5 * time.Second
 	maxRequestBytes = 64 << 10
@@ -72,7 +71,7 @@ func (s *Service) Fetch(ctx context.Context, nodeID, connection, user string) ([
 	if i < 0 {
 		return nil, errors.New("it is not a member of the cluster")
 	}
-	if members[i].Commands < firstLevel {
+	if members[i].Commands < fsm.LevelSessionInfo {
 		return nil, errors.ErrUnsupported
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // silentPeers is a node whose peers accept streams, and never answer.
@@ -17,7 +18,7 @@ type silentPeers struct{ dials int }
 func (*silentPeers) Self() cluster.Member { return cluster.Member{NodeID: "self"} }
 
 func (*silentPeers) Members() []cluster.Member {
-	return []cluster.Member{{NodeID: "old", Commands: firstLevel - 1}, {NodeID: "new", Commands: firstLevel}}
+	return []cluster.Member{{NodeID: "old", Commands: fsm.LevelSessionInfo - 1}, {NodeID: "new", Commands: fsm.LevelSessionInfo}}
 }
 
 func (*silentPeers) HandleStream(cluster.StreamKind, func(cluster.Member, net.Conn)) {}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // streamAlarms is the stream on which a follower periodically reports its memory and disk pressure
@@ -57,7 +58,7 @@ func newAlarms() *alarms {
 // for a full disk that the cluster can do without. Unlike that of State, it may name a vhost.
 func (c *Controller) LocalAlarm() (reason, low string) {
 	local := c.alarms.localPressure()
-	if reason = local.reason; reason != "" && local.holding != "" && c.featureLevel() >= levelHoldings {
+	if reason = local.reason; reason != "" && local.holding != "" && c.featureLevel() >= fsm.LevelVhostAlarms {
 		reason += local.holding
 	}
 	return reason, local.low.String()

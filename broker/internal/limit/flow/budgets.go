@@ -2,9 +2,6 @@ package flow
 
 import "time"
 
-// levelBudgets is the feature level from which every node can read reports with a budget.
-const levelBudgets = 6
-
 // reportDelay is how long a follower's backlog takes to count on the leader: each of them checks its
 // watermarks once, and the commit and the report cross the network.
 const reportDelay = 2*CheckInterval + 50*time.Millisecond

@@ -26,10 +26,6 @@ type Holding struct {
 	Bytes  uint64
 }
 
-// levelHoldings is the feature level from which an alarm names a vhost. An older release would show
-// the name to every client that asks for the cluster's status.
-const levelHoldings = 9
-
 const (
 	holdingsInterval = 10 * time.Second
 	// minHoldingDivisor gives the part of a watermark below which a holding does not explain an alarm.

@@ -1,6 +1,9 @@
 package flow
 
-import "github.com/warrenmq/warren/cluster"
+import (
+	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/fsm"
+)
 
 // diskJudge is a Node that knows whether the cluster can do without its disk.
 type diskJudge interface {
@@ -27,7 +30,7 @@ func (c *Controller) measureLocal(rates *usageRates) pressure {
 		}
 	}
 	p := w.measure(rates, was, disk.Spare)
-	if w.Budget > 0 && w.Backlog != nil && c.featureLevel() >= levelBudgets {
+	if w.Budget > 0 && w.Backlog != nil && c.featureLevel() >= fsm.LevelBudgets {
 		p.budget, p.backlog = w.Budget, w.Backlog()
 	}
 	if disk.Spare && disk.Full && !c.leading() {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/fsm"
 )
 
 type judgedNode struct {
@@ -34,7 +35,7 @@ func TestSpareDiskDelaysNoPublisher(t *testing.T) {
 			Unwritten: func() uint64 { return c.unwritten }, MaxUnwritten: 100,
 			Backlog: func() uint64 { return 7 }, Budget: 1000,
 		})
-		controller.node, controller.featureLevel = judgedNode{disk: c.disk}, func() uint16 { return levelBudgets }
+		controller.node, controller.featureLevel = judgedNode{disk: c.disk}, func() uint16 { return fsm.LevelBudgets }
 		p := controller.measureLocal(new(usageRates))
 		if got := (effect{p.reason != "", p.near, p.backlog}); got != c.want || !p.nearDisk {
 			t.Errorf("%s: got %+v, want %+v", name, p, c.want)

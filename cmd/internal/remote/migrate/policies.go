@@ -14,11 +14,6 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-const (
-	levelStreamPolicies   = 8  // from this feature level, Warren chooses a stream's policy as RabbitMQ does
-	levelCombinedPolicies = 28 // from this one, a policy for work queues displaces no other
-)
-
 // policy is a row of a management API's list of policies or operator policies.
 type policy struct {
 	Vhost      string `json:"vhost"`
@@ -166,7 +161,7 @@ func (c *copier) notePolicies(ctx context.Context, queues []*queue, r *remarks) 
 	if err := c.to.api.Get(ctx, "/v1/cluster", &status); err != nil {
 		return inWarren(err)
 	}
-	if status.FeatureLevel >= levelCombinedPolicies {
+	if status.FeatureLevel >= fsm.LevelCombinedPolicies {
 		for vhost, list := range expected.user {
 			expected.user[vhost] = slices.DeleteFunc(list, policy.forWorkQueues)
 		}
@@ -181,7 +176,7 @@ func (c *copier) notePolicies(ctx context.Context, queues []*queue, r *remarks) 
 			continue
 		}
 		to := cmp.Or(existing[q.queueID], q)
-		strict := to.isStream() && status.FeatureLevel >= levelStreamPolicies
+		strict := to.isStream() && status.FeatureLevel >= fsm.LevelStreamPolicies
 		user, operator := c.from.governing(q)
 		newUser, newOperator := expected.user.match(to, strict), expected.operator.match(to, strict)
 		before, after := combine(user, operator), combine(newUser, newOperator)

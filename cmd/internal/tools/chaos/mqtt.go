@@ -7,15 +7,13 @@ import (
 
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/history/mqttcheck"
+	"github.com/warrenmq/warren/fsm"
 )
 
-// mqttLevel is the feature level from which nodes accept MQTT clients.
-const mqttLevel = 13
-
-// startMQTT returns nil if the cluster cannot reach mqttLevel. Otherwise the caller must stop the
+// startMQTT returns nil if the cluster cannot reach fsm.LevelMQTT. Otherwise the caller must stop the
 // workload.
 func (r *run) startMQTT(ctx context.Context) (*mqttcheck.Workload, error) {
-	if ok, err := r.cluster.awaitFeatureLevel(ctx, mqttLevel); err != nil || !ok {
+	if ok, err := r.cluster.awaitFeatureLevel(ctx, fsm.LevelMQTT); err != nil || !ok {
 		return nil, err
 	}
 	user, password := r.cluster.access.Credentials()

@@ -14,11 +14,9 @@ import (
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/closes"
+	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
-
-// resumableLevel is the feature level from which AMQP connections survive a leader change.
-const resumableLevel = 5
 
 // answerTimeout is how long a request may stay unanswered on an open connection. It covers the
 // longest isolation and TCP's backoff after it.
@@ -67,12 +65,12 @@ type Closed struct {
 const Unjustified = "unjustified"
 
 // startResumable starts the clients whose connections must survive leader changes. It returns nil
-// if the cluster cannot reach resumableLevel. Otherwise the caller must stop the workload.
+// if the cluster cannot reach fsm.LevelSessions. Otherwise the caller must stop the workload.
 func (r *run) startResumable(ctx context.Context) (*amqpcheck.Workload, error) {
-	if ok, err := r.cluster.awaitFeatureLevel(ctx, resumableLevel); err != nil {
+	if ok, err := r.cluster.awaitFeatureLevel(ctx, fsm.LevelSessions); err != nil {
 		return nil, err
 	} else if !ok {
-		r.logf("the cluster stays below feature level %d, so a leader change may close AMQP connections", resumableLevel)
+		r.logf("the cluster stays below feature level %d, so a leader change may close AMQP connections", fsm.LevelSessions)
 		return nil, nil
 	}
 	user, password := r.cluster.access.Credentials()

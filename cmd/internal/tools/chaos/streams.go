@@ -11,10 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
+	"github.com/warrenmq/warren/fsm"
 )
-
-// streamLevel is the feature level from which a queue can be a stream.
-const streamLevel = 7
 
 // streamSpecs lists the streams with their size limits. At the default rate, the first keeps more than
 // ten minutes of messages. The second keeps a few seconds, so retention overtakes its readers.
@@ -29,12 +27,12 @@ const (
 	streamRateShare  = 0.1 // the rate of a stream's publisher, relative to that of the others
 )
 
-// declareStreams declares the streams, unless the cluster cannot reach streamLevel.
+// declareStreams declares the streams, unless the cluster cannot reach fsm.LevelStreams.
 func (r *run) declareStreams(ctx context.Context) error {
-	if ok, err := r.cluster.awaitFeatureLevel(ctx, streamLevel); err != nil {
+	if ok, err := r.cluster.awaitFeatureLevel(ctx, fsm.LevelStreams); err != nil {
 		return err
 	} else if !ok {
-		r.logf("the cluster stays below feature level %d, so the run has no streams", streamLevel)
+		r.logf("the cluster stays below feature level %d, so the run has no streams", fsm.LevelStreams)
 		return nil
 	}
 	s, err := r.openSession(ctx, "streams")

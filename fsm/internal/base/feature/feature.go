@@ -1,5 +1,6 @@
-// Package feature lists the feature levels at which the behaviour of the state machine changes. The
-// level of each command is in package command, and the formats of each level are in package fsm.
+// Package feature lists the feature levels at which the behaviour of a cluster changes. The level of
+// each command is in package command, and the formats of each level are in package fsm. Packages
+// client, cluster and protocol cannot import it, and repeat the numbers that they need.
 package feature
 
 // A released level never changes.
@@ -30,6 +31,8 @@ const (
 	// LenientDeclare is the level from which a queue declaration succeeds if RabbitMQ 3.10 or 4.2 would
 	// accept it, and gets its vhost's default type.
 	LenientDeclare = 3
+	// Parameters is the level from which runtime parameters are stored.
+	Parameters = 3
 	// PluginExchanges is the level from which the exchange types of RabbitMQ's plugins, other than
 	// x-delayed-message, can be declared.
 	PluginExchanges = 3
@@ -50,6 +53,8 @@ const (
 	// level on, a Return always changes the delivery count of a message that it requeues.
 	Sessions = 5
 
+	// Budgets is the level from which every node can read reports with a memory budget.
+	Budgets = 6
 	// SharedFiles is the level from which small queues share message files.
 	SharedFiles = 6
 
@@ -64,6 +69,8 @@ const (
 	// StreamPolicies is the level from which a stream passes over a policy that has a key for queues,
 	// and takes the next match, as in RabbitMQ.
 	StreamPolicies = 8
+	// Tombstones is the level from which every leader knows the records that keep a session from resuming.
+	Tombstones = 8
 
 	// Matched is the level from which log entries and snapshots carry the matches of policies.
 	Matched = 9
@@ -77,6 +84,11 @@ const (
 	// ShovelTies is the level from which each shovel's parameter has a record of its setter and its
 	// ties.
 	ShovelTies = 9
+	// SpareDisks is the level from which nodes report their disk space, and may refuse entries.
+	SpareDisks = 9
+	// VhostAlarms is the level from which an alarm names a vhost. An older release would show the name
+	// to every client that asks for the cluster's status.
+	VhostAlarms = 9
 	// VhostLimits is the level from which a vhost has more limits than those on connections, queues,
 	// bytes and the publish rate.
 	VhostLimits = 9
@@ -111,11 +123,17 @@ const (
 	// Deferral is the level from which a PublishOrDefer can be proposed.
 	Deferral = 16
 
+	// Aliases is the level from which every node can decode an identity with an alias.
+	Aliases = 17
 	// MQTTQueues is the level from which MQTT has separate queues for QoS 0, ChangeSubscriptions and
 	// large retained messages.
 	MQTTQueues = 17
 	// Requeue is the level from which a message can be requeued without counting a failed delivery.
 	Requeue = 17
+	// SessionInfo is the highest level of the first release that describes its sessions to other nodes.
+	SessionInfo = 17
+	// SeveralChannels is the level from which a commit may settle deliveries of several channels.
+	SeveralChannels = 17
 
 	// LinkHold is the level from which a restore can hold shovels and federation links.
 	LinkHold = 18
@@ -149,6 +167,8 @@ const (
 	// deliveries, and delayed messages can have IDs.
 	WorkQueues = 24
 
+	// HistorySync is the highest level of the first release that copies traffic histories between nodes.
+	HistorySync = 25
 	// ScheduledCount is the level from which a queue with deliver-at-header is not empty while messages
 	// may be due for it.
 	ScheduledCount = 25
@@ -157,7 +177,7 @@ const (
 	// messages and users.
 	ScaledLimits = 26
 
-	// HTTPAuth is the level from which a web service can decide logins. The state machine is unchanged.
+	// HTTPAuth is the level from which a web service can decide logins: every node can decode its users.
 	HTTPAuth = 27
 
 	// DefaultDeliveryLimit is the level from which a parameter can give quorum queues a delivery limit,
