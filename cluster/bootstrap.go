@@ -24,7 +24,7 @@ type bootstrapper struct {
 	expect         int      // Config.BootstrapExpect
 	join           []string // Config.Join
 	joinPeers      int      // number of addresses in join that are not this node's
-	list           nodeList
+	list           peer.List
 	identity       *peer.Identity
 	book           *peer.AddressBook
 	raft           *raft.Raft
@@ -130,8 +130,8 @@ func (b *bootstrapper) initialVoters() []string {
 	if out[0] != b.server {
 		return nil
 	}
-	if b.list.size > 0 {
-		return b.list.founders(present)
+	if b.list.Size > 0 {
+		return b.list.Founders(present)
 	}
 	return out[:b.expect] // take the smallest node IDs; the other nodes join later
 }

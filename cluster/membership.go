@@ -108,7 +108,7 @@ func (n *Node) addMembers() {
 	// Discard old probes, because the node may have changed since it answered.
 	maps.DeleteFunc(n.probes, func(_ string, probe *statusProbe) bool { return time.Since(probe.began) > 2*probeTimeout })
 	present := n.book.Alive()
-	mayGrow := !n.IsMinorityOfList() || n.config.nodeList().mayGrow(n.ClusterID(), present)
+	mayGrow := !n.IsMinorityOfList() || n.config.nodeList().MayGrow(n.ClusterID(), present)
 	for _, m := range present {
 		if n.ctx.Err() != nil {
 			return
@@ -226,7 +226,11 @@ func (n *Node) removeReplaced(m peer.Member, suffrages ...raft.ServerSuffrage) b
 
 // removePredecessor removes the stopped member whose place in Config.ListedAs m takes, if there is one.
 func (n *Node) removePredecessor(m peer.Member) bool {
-	server := n.config.nodeList().predecessor(exportMember(m), n.Members())
+	var members []peer.Member
+	for _, member := range n.Members() {
+		members = append(members, importMember(member))
+	}
+	server := n.config.nodeList().Predecessor(m, members)
 	if server == "" || server == n.server || n.isReachable(n.ctx, server) {
 		return true
 	}
