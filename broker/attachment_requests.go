@@ -48,7 +48,8 @@ func (k *memberLink) login(lane uint64, r *link.Request) {
 	var id *auth.Identity
 	var err error
 	login := *r.Login
-	answer.Name, answer.RabbitMQDefaults = selectMQTTVhost(l.machine, r, &login), l.machine.HasRabbitMQDefaults()
+	answer.Name = auth.SelectMQTTVhost(l.machine, &login, r.Name, r.Certificate, r.DefaultVhost)
+	answer.RabbitMQDefaults = l.machine.HasRabbitMQDefaults()
 	if id, answer.LoginError = l.control.authenticate(l.links.context, login); id != nil {
 		answer.Identity, err = id.MarshalBinary()
 	}

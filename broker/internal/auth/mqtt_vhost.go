@@ -1,37 +1,36 @@
-package broker
+package auth
 
 import (
 	"cmp"
 	"net"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/format/parameter"
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
-	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/fsm"
 )
 
-// selectMQTTVhost returns the vhost of an MQTT login, or "" for another protocol, and completes login.
-// As in RabbitMQ, the mappings precede a name like VHOST:USER only for a client with a certificate.
-func selectMQTTVhost(machine *fsm.Machine, r *link.Request, login *auth.Login) string {
+// SelectMQTTVhost returns the vhost of an MQTT login, or "" for another protocol, and completes login.
+// name is the user name as sent, and certificate holds the names of the client's certificate. As in
+// RabbitMQ, the mappings precede a name like VHOST:USER only for a client with a certificate.
+func SelectMQTTVhost(machine *fsm.Machine, login *Login, name string, certificate []string, defaultVhost string) string {
 	if !protocols.Named(login.Protocol).IsMQTT() {
 		return ""
 	}
-	lookup := func(name string, keys ...string) string {
-		value, _ := machine.Parameter(0, "", name)
+	lookup := func(mapping string, keys ...string) string {
+		value, _ := machine.Parameter(0, "", mapping)
 		return parameter.MappedVhost(value, keys)
 	}
 	_, port, _ := net.SplitHostPort(login.Local)
-	mapped := cmp.Or(lookup(parameter.MQTTCertificateVhosts, r.Certificate...), lookup(parameter.MQTTPortVhosts, port))
-	named, user := "", r.Name
-	if mapped == "" || len(r.Certificate) == 0 {
-		named, user = splitMQTTUser(machine, r.Name)
+	mapped := cmp.Or(lookup(parameter.MQTTCertificateVhosts, certificate...), lookup(parameter.MQTTPortVhosts, port))
+	named, user := "", name
+	if mapped == "" || len(certificate) == 0 {
+		named, user = splitMQTTUser(machine, name)
 	}
-	if user != "" && login.Method != auth.ByCertificate {
+	if user != "" && login.Method != ByCertificate {
 		login.User = user
 	}
-	vhost := cmp.Or(named, mapped, r.DefaultVhost, "/")
+	vhost := cmp.Or(named, mapped, defaultVhost, "/")
 	login.Vhost = vhost[:min(len(vhost), fsm.MaxNameBytes+1)]
 	return login.Vhost
 }
