@@ -44,18 +44,12 @@ func (s *state) cancelDelayed(e *exchange, p *Publish) uint32 {
 const replacedReason = "a message with the same x-delay-id replaced it"
 
 // claimDelayID reports whether the message that was just routed gets its ID in a scope, and returns the
-// copies that it then replaces. An ID that was copied from a due message replaces only another message
-// that copied it from the same one.
+// copies that it then replaces.
 func (s *state) claimDelayID(in delayid.Scope) (replaced []delayid.Place, identified bool) {
-	r := &s.router
-	if !r.identified {
+	if !s.router.identified {
 		return nil, false
 	}
-	replaced, origin := s.delayIDs.Find(in, r.id)
-	if len(replaced) > 0 && r.origin != 0 && r.origin != origin {
-		return nil, false
-	}
-	return replaced, true
+	return s.delayIDs.Claim(in, s.router.id, s.router.origin)
 }
 
 // identifyLast gives an ID to the last message of the delay queue q.

@@ -104,6 +104,16 @@ func (t *Table) Find(in Scope, id ID) (copies []Place, origin Origin) {
 	return copies, origin
 }
 
+// Claim reports whether a new message gets an ID, and returns the copies that it then replaces. An ID
+// that was copied from a due message replaces only another message that copied it from the same one.
+func (t *Table) Claim(in Scope, id ID, origin Origin) (replaced []Place, ok bool) {
+	replaced, current := t.Find(in, id)
+	if len(replaced) > 0 && origin != 0 && origin != current {
+		return nil, false
+	}
+	return replaced, true
+}
+
 // At returns the ID of a message and its Origin, if it has an ID.
 func (t *Table) At(at Place) (id ID, origin Origin, ok bool) {
 	if p := t.queues[at.Queue]; p != nil && p.bySequence[at.Sequence] != nil {
