@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"cmp"
+	"regexp"
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
@@ -13,6 +14,8 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/retained"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
+
+var transactionsMessages = regexp.MustCompile(`^(QUEUE_FULL - )the transaction's messages|the transaction's messages$`)
 
 func (s *state) applyPublishMQTT(c *PublishMQTT) Result {
 	p, id := &c.Message, uint64(c.PacketID)
@@ -40,7 +43,7 @@ func (s *state) applyPublishMQTT(c *PublishMQTT) Result {
 			if r = s.applyTransaction(&Transaction{Operations: []Command{p}}); r.Code == OK {
 				r = r.Parts[0]
 			}
-			r.Message = strings.Replace(r.Message, "the transaction's messages", "the message", 1)
+			r.Message = transactionsMessages.ReplaceAllString(r.Message, "${1}the message")
 		}
 		if c.Retain && !r.Duplicate && (r.Code == OK || r.Routed > 0) {
 			s.putRetained(&whole)

@@ -109,6 +109,24 @@ func TestReplacedMQTTConnectionHasNoEffect(t *testing.T) {
 	w.is("messages", w.bodies(w.queueNumber(mqtt.SessionQueue("c"))), "a")
 }
 
+// At QoS 2, a publish is applied as a transaction.
+func TestRefusalAtQoS2NamesTheMessage(t *testing.T) {
+	const name = "the transaction's messages would exceed the limit of vhost '"
+	w, publish := newTarget(t), retainMQTT(firstOwner, 1, "t", "a")
+	w.do(connectMQTT(firstOwner, 1, "c")...)
+	w.do(PutQueue{Vhost: 1, Name: name, Durable: true, Arguments: encodeTable("x-max-length", int32(0), "x-overflow", "reject-publish")})
+	publish.Retain, publish.PacketID, publish.Message.Exchange, publish.Message.RoutingKey = false, 1, "", name
+	refusal := w.one(publish).Message
+	w.is("full queue", refusal, "QUEUE_FULL - queue '"+name+"' in vhost '/' does not have capacity for the message")
+	w.is("ExceedsVhostLimit of a full queue", ExceedsVhostLimit(refusal), false)
+
+	w.do(PutQueue{Vhost: 1, Name: "q", Durable: true}, PutLimit{Vhost: 1, Name: "max-bytes"})
+	publish.PacketID, publish.Message.RoutingKey = 2, "q"
+	refusal = w.one(publish).Message
+	w.is("full vhost", refusal, "QUEUE_FULL - the message would exceed the limit of vhost '/' (max-bytes)")
+	w.is("ExceedsVhostLimit of a full vhost", ExceedsVhostLimit(refusal), true)
+}
+
 // Resuming or ending a session handles all its shared queues in one command.
 func TestSharedSubscriptionsOfASessionAreLimited(t *testing.T) {
 	w := newTarget(t)

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"strings"
+
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/store"
@@ -32,6 +34,13 @@ func (s *state) checkVhostBytes(e *exchange, p *Publish) Result {
 	}
 	return refuse(QueueFull, "the message would exceed the limit of vhost '%s': its queues hold %d of at most %d %s (%s)",
 		v.name, held, v.limits.value(limit), unit, limitTable[limit].name)
+}
+
+// ExceedsVhostLimit reports whether a publish was refused for a limit of its vhost. The message of each
+// such refusal has these words before its first quoted name.
+func ExceedsVhostLimit(message string) bool {
+	text, _, _ := strings.Cut(message, " '")
+	return strings.HasSuffix(text, " would exceed the limit of vhost")
 }
 
 // exceededBy returns the limit that more messages would exceed, and what already counts

@@ -69,7 +69,7 @@ func (c *call) publish() error {
 		switch {
 		case err != nil:
 			return err
-		case r.Code == fsm.QueueFull && (strings.Contains(r.Message, "limit of vhost") || strings.Contains(r.Message, "x-delay-id")):
+		case r.Code == fsm.QueueFull && (fsm.ExceedsVhostLimit(r.Message) || strings.HasPrefix(r.Message, "QUEUE_FULL - a new x-delay-id ")):
 			return badRequest("%s", strings.TrimPrefix(r.Message, "QUEUE_FULL - "))
 		case r.Code == fsm.QueueFull:
 			return badRequest("a queue is full and rejected the message; check its length limits")

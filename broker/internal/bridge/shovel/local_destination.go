@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker"
@@ -100,7 +99,7 @@ func explainRefusal(err error, queue string) error {
 	switch match := fullQueue.FindStringSubmatch(text); {
 	case match != nil:
 		return refusal(queueIsFull(match[1]))
-	case strings.Contains(text, "limit of vhost"):
+	case fsm.ExceedsVhostLimit(text):
 		return refusal("its vhost is full")
 	case queue != "":
 		return refusal(queueIsFull(queue) + ", or its vhost is")
