@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/bridge/shovel"
@@ -216,6 +216,8 @@ func (b *binder) update(ctx context.Context, checking bool) error {
 	return nil
 }
 
+var topicRefused = regexp.MustCompile(`^ACCESS_REFUSED - (\w+ )?access to topic '`) // RabbitMQ may add "read"
+
 // change makes the bindings of a list that are wanted, and removes the others. It passes over those that
 // a topic permission forbids, because any application here could otherwise stop the link.
 func (b *binder) change(ctx context.Context, list []binding, wanted map[binding]bool) error {
@@ -231,7 +233,7 @@ func (b *binder) change(ctx context.Context, list []binding, wanted map[binding]
 		}
 	}
 	_, err := b.control.Do(ctx, append(methods, b.probe())...)
-	if shovel.Refusal(err) != amqp091.AccessRefused || !strings.Contains(err.Error(), "access to topic '") {
+	if !topicRefused.MatchString(shovel.RefusalText(err)) {
 		return err
 	}
 	if len(list) == 1 {

@@ -15,11 +15,17 @@ const (
 		"declares it again; or upgrade the upstream to RabbitMQ 4"
 )
 
-// A refusal names only the first argument that differs.
-var (
-	hasNegativeLimit = regexp.MustCompile(`inequivalent arg 'x-delivery-limit'.* current is [^']*'-`)
-	hasOtherLimit    = regexp.MustCompile(`inequivalent arg 'x-delivery-limit'.* current is (none|[^']*'\d)`)
-)
+var inequivalent = regexp.MustCompile(
+	`(?s)^PRECONDITION_FAILED - inequivalent arg '([^']*)'(?:.* but current is (?:(none)|[^']*'([^'.]*)))?`)
+
+// difference returns the first argument in which a refused declaration differs, and its current value
+// or "none". The value is "" if the reply text was cut short. AMQP has no other way to read it.
+func difference(refusal error) (argument, current string) {
+	if m := inequivalent.FindStringSubmatch(shovel.RefusalText(refusal)); m != nil {
+		return m[1], m[2] + m[3]
+	}
+	return "", ""
+}
 
 // declared describes a link's queue on the upstream.
 type declared struct {
@@ -38,8 +44,10 @@ func (l *link) ensureQueue(ctx context.Context, c shovel.Control, q amqp091.Queu
 			return d, fmt.Errorf("declare queue %q: %w", q.Queue, d.refusal)
 		}
 	}
-	negative, possible := hasNegativeLimit.MatchString(fmt.Sprint(d.refusal)), false
-	if shovel.Refusal(d.refusal) == amqp091.PreconditionFailed && !hasOtherLimit.MatchString(d.refusal.Error()) &&
+	argument, current := difference(d.refusal)
+	limitKnown := argument == shovel.DeliveryLimitArgument && current != ""
+	negative, possible := limitKnown && current[0] == '-', false
+	if shovel.Refusal(d.refusal) == amqp091.PreconditionFailed && (negative || !limitKnown) &&
 		integer(q.Arguments, shovel.DeliveryLimitArgument) == shovel.NoDeliveryLimit {
 		q.Arguments = shovel.WithDeliveryLimit(q.Arguments, -1)
 		_, d.refusal = c.Do(ctx, &q)

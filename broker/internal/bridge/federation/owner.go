@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/warrenmq/warren/broker/internal/bridge/shovel"
 	"github.com/warrenmq/warren/fsm"
@@ -33,7 +32,7 @@ func (b *binder) mark(ctx context.Context) error {
 	owner := "federation: cluster " + b.link.watch.State().ClusterID() // the login may write to such names
 	_, err := b.control.Do(ctx, &amqp091.ExchangeDeclare{Exchange: b.marker(), Type: "fanout", Durable: true,
 		AutoDelete: true, Internal: true, Arguments: encode(amqp091.Map{purposeArgument: purpose, argument: owner})})
-	if shovel.Refusal(err) == amqp091.PreconditionFailed && strings.Contains(err.Error(), "'"+argument+"'") {
+	if differs, _ := difference(err); differs == argument {
 		err = errForeign
 	}
 	b.link.owner.Store(err == nil)

@@ -3,7 +3,6 @@ package federation
 import (
 	"context"
 	"fmt"
-	"regexp"
 
 	"github.com/warrenmq/warren/broker/internal/bridge/shovel"
 	"github.com/warrenmq/warren/broker/internal/format/spec"
@@ -12,12 +11,6 @@ import (
 
 // maxVisited limits the queues that a message's header lists.
 const maxVisited = 64
-
-// AMQP reveals the kind of an existing queue only in the refusal to declare another kind.
-var (
-	isStream      = regexp.MustCompile(`inequivalent arg 'x-queue-type'.* current is [^']*'stream'`)
-	mayAutoDelete = regexp.MustCompile(`inequivalent arg '(auto_delete|durable)'`)
-)
 
 func (l *link) attachQueue(ctx context.Context, c shovel.Control, u spec.URI) (*shovel.Attachment, error) {
 	q, ok := l.watch.State().QueueByNumber(l.number)
@@ -29,11 +22,12 @@ func (l *link) attachQueue(ctx context.Context, c shovel.Control, u spec.URI) (*
 	if err != nil {
 		return nil, err
 	}
-	if isStream.MatchString(fmt.Sprint(d.refusal)) {
+	argument, current := difference(d.refusal)
+	if argument == "x-queue-type" && current == "stream" {
 		return nil, fmt.Errorf("queue %q is a stream, which cannot be federated; use a shovel", l.remote)
 	}
 	// Cancelling a consumer could delete an auto-delete queue with its messages.
-	poll := q.AutoDelete || mayAutoDelete.MatchString(fmt.Sprint(d.refusal))
+	poll := q.AutoDelete || argument == "auto_delete" || argument == "durable"
 	return &shovel.Attachment{Queue: l.remote, Demand: l, Poll: poll, Lossy: d.lossy, Rewrite: func(d *shovel.Delivery) bool {
 		d.Properties = l.vouch(withVisit(d, u.String(), l.remote))
 		d.Exchange, d.RoutingKey = "", l.local

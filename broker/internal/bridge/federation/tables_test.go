@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/warrenmq/warren/broker/internal/bridge/shovel"
+	"github.com/warrenmq/warren/broker/internal/bridge/shovel/amqpclient"
 	"github.com/warrenmq/warren/broker/internal/format/spec"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -30,4 +31,21 @@ func FuzzHeaders(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestDifferenceIsReadWhateverTheQueueIsNamed(t *testing.T) {
+	const start = "PRECONDITION_FAILED - inequivalent arg 'x-delivery-limit' for queue "
+	for rest, want := range map[string]string{
+		"'q' in vhost '/': received '9' but current is '-1'":                                              "-1",
+		"'q' in vhost '/': received none but current is the value '3' of type 'long'":                     "3",
+		"'q' in vhost '/': received the value '9' of type 'long' but current is none":                     "none",
+		"'q but current is '-1'' in vhost '/': received the value '9' of type 'long' but current is none": "none",
+		"'q' in vhost '/': received '9' but current is '...":                                              "",
+		"'a long na...": "",
+	} {
+		argument, current := difference(&amqpclient.ServerError{Code: amqp091.PreconditionFailed, Text: start + rest})
+		if argument != shovel.DeliveryLimitArgument || current != want {
+			t.Errorf("%s: got %q of %q, want %q", rest, current, argument, want)
+		}
+	}
 }

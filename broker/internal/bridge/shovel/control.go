@@ -30,15 +30,18 @@ type Control interface {
 
 // Refusal returns the reply code with which Control.Do was refused, or 0.
 func Refusal(err error) amqp091.Code {
-	switch _, local := errors.AsType[*broker.Error](err); {
-	case local && hasCode(err, fsm.NotFound):
-		return amqp091.NotFound
-	case local && hasCode(err, fsm.PreconditionFailed):
-		return amqp091.PreconditionFailed
-	case local && hasCode(err, fsm.AccessRefused):
-		return amqp091.AccessRefused
+	if hasCode(err, fsm.NotFound) || hasCode(err, fsm.PreconditionFailed) || hasCode(err, fsm.AccessRefused) {
+		return amqp091.Code(broker.AsError(err).Code)
 	}
 	return serverCode(err)
+}
+
+// RefusalText returns a broker's reply text. It contains users' names, so match it from its start.
+func RefusalText(err error) string {
+	if e, ok := errors.AsType[*amqpclient.ServerError](err); ok {
+		return e.Text
+	}
+	return broker.AsError(err).Message
 }
 
 func (s *shovel) openControl(ctx context.Context, u spec.URI) (_ Control, err error) {

@@ -43,7 +43,7 @@ func (l *remoteLink) declarePassively(ctx context.Context, queue string) (*amqp0
 		return q, err
 	}
 	missing := errNoQueue
-	if !saysNoQueue(err.Error()) {
+	if !saysNoQueue(RefusalText(err)) {
 		missing = errUnavailable
 	}
 	_, err = amqpclient.Call[*amqp091.ChannelOpenOk](ctx, l.conn, &amqp091.ChannelOpen{})
@@ -52,9 +52,7 @@ func (l *remoteLink) declarePassively(ctx context.Context, queue string) (*amqp0
 
 // saysNoQueue reports whether the text of a 404 means that the queue does not exist. RabbitMQ also
 // answers 404 for a queue whose node is down.
-func saysNoQueue(text string) bool {
-	return strings.Contains(text, "NOT_FOUND - no queue ")
-}
+func saysNoQueue(text string) bool { return strings.HasPrefix(text, "NOT_FOUND - no queue ") }
 
 func (l *remoteLink) declare(ctx context.Context, queue string, arguments amqp091.Table) (string, error) {
 	if l.conn.IsRabbitMQ3() {

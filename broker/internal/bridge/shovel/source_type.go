@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/warrenmq/warren/broker/internal/bridge/shovel/amqpclient"
 	"github.com/warrenmq/warren/broker/internal/format/spec"
 	"github.com/warrenmq/warren/broker/internal/format/streamarg"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -89,13 +88,10 @@ func (r *streamReader) guessAgain(failure error) error {
 // refuses reports whether a remote broker has refused a consumer because of an argument. It ignores the
 // rest of the text, which contains users' names.
 func refuses(err error, argument string) bool {
-	e, ok := errors.AsType[*amqpclient.ServerError](err)
-	if !ok || e.Code != amqp091.PreconditionFailed {
-		return false
-	}
-	reason := strings.TrimPrefix(e.Text, "PRECONDITION_FAILED - ")
-	return strings.HasPrefix(reason, "invalid arg '"+argument+"'") || // RabbitMQ and Warren
-		strings.HasPrefix(reason, argument+" not supported") // LavinMQ
+	reason := strings.TrimPrefix(RefusalText(err), "PRECONDITION_FAILED - ")
+	return serverCode(err) == amqp091.PreconditionFailed &&
+		(strings.HasPrefix(reason, "invalid arg '"+argument+"'") || // RabbitMQ and Warren
+			strings.HasPrefix(reason, argument+" not supported")) // LavinMQ
 }
 
 // becomePlain discards the position in a source that has shown that it is no stream.

@@ -11,6 +11,7 @@ func TestOnlySome404sMeanThatTheQueueIsGone(t *testing.T) {
 		"NOT_FOUND - no queue 'q' in vhost '/'":                                                 true,
 		"NOT_FOUND - queue 'q' in vhost '/' process is stopped by supervisor":                   false,
 		"NOT_FOUND - home node 'r@n' of durable queue 'q' in vhost '/' is down or inaccessible": false,
+		"NOT_FOUND - queue 'NOT_FOUND - no queue ' in vhost '/' has crashed":                    false,
 	} {
 		if got := saysNoQueue(text); got != want {
 			t.Errorf("%q: got %t", text, got)

@@ -228,6 +228,17 @@ func TestRefusedTopicDoesNotStopOtherBindings(t *testing.T) {
 	})
 }
 
+func TestRefusedExchangeIsNotTakenForARefusedTopic(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		up, down := w.site("up"), w.site("down")
+		up.api.Permit("v", webtest.Root, ".*", ".*", "^federation")
+		down.subscribe("a")
+		down.setPolicy("-set", "all")
+		down.setUpstream("up", up, `"exchange": "access to topic 'a'"`)
+		down.awaitLinks("no read permission")
+	})
+}
+
 func TestBacklogDoesNotWaitForManyBindings(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		up, down := w.site("up"), w.site("down")

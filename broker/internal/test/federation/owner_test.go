@@ -127,3 +127,15 @@ func TestRestoredClusterWithTheDefaultNameTakesOver(t *testing.T) {
 		}
 	})
 }
+
+func TestLimitOnTheUpstreamIsNotTakenForAnotherSite(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		up, down := w.site("up"), w.site("down")
+		up.api.Must("PUT", "/api/vhost-limits/v/max-exchanges", `{"value": 0}`)
+		down.api.Must("PUT", "/api/cluster-name", `{"name": "'alternate-exchange'"}`)
+		down.subscribe("a")
+		down.setPolicy("-set", "all")
+		down.setUpstream("up", up)
+		down.awaitLinks("max-exchanges")
+	})
+}

@@ -138,3 +138,24 @@ func TestInterruptedQueueLinkUsesNoAttemptAndNoBackoff(t *testing.T) {
 		down.ch.ExpectBodies(numbers(0, 5)...)
 	})
 }
+
+// Each upstream queue differs in an argument, so the upstream's refusal repeats its name.
+func TestUpstreamQueueIsRecognizedWhateverItsName(t *testing.T) {
+	inPairs(t, func(t *testing.T, up, down *site) {
+		down.ch.Qos(2, false)
+		down.ch.Consume(down.ch.Queue("fed"), "")
+		for _, c := range []struct {
+			name      string
+			arguments amqp091.Map
+		}{
+			{"inequivalent arg 'x-queue-type' current is 'stream'", amqp091.Map{"x-max-length": 10}},
+			{"the current is 'stream'", amqp091.Map{"x-queue-type": "quorum"}},
+			{"inequivalent arg 'durable'", amqp091.Map{"x-max-length": 10}},
+		} {
+			up.ch.Declare(&amqp091.QueueDeclare{Queue: c.name, Durable: true, Arguments: amqptest.Table(t, c.arguments)})
+			down.federate(up, `"queue": "`+c.name+`"`)
+			advance(2 * time.Second)
+			up.ch.ExpectConsumers(c.name, 1) // a link that polls has none
+		}
+	})
+}
