@@ -127,7 +127,7 @@ func (c *counter) clusterName(ctx context.Context, vhost string) (string, error)
 func deniesVhost(err error) bool {
 	refused, ok := errors.AsType[*amqp.Error](err)
 	return ok && (refused == amqp.ErrVhost || refused.Code == amqp.NotAllowed &&
-		strings.Contains(refused.Reason, "refused for user") && !strings.Contains(refused.Reason, "connection limit"))
+		strings.HasPrefix(refused.Reason, "NOT_ALLOWED - access to vhost ") && !strings.HasSuffix(refused.Reason, ") is reached"))
 }
 
 // count returns the depths of queues.
@@ -196,15 +196,13 @@ func (v *vhostConnection) declare(channel int, name string) (d depth, err error)
 	switch {
 	case !ok || !refused.Server || !refused.Recover: // not a channel exception
 		return depth{ready: int64(q.Messages), consumers: q.Consumers}, err
-	case refused.Code == amqp.NotFound && isAbsent(refused.Reason):
+	case strings.HasPrefix(refused.Reason, "NOT_FOUND - no queue"): // RabbitMQ also replies 404 if its node is down
 		return depth{missing: true}, nil
 	}
-	return depth{denied: refused.Code == amqp.AccessRefused,
-		refusal: "the source refused to count the queue: " + refused.Reason}, nil
+	return depth{denied: refused.Code == amqp.AccessRefused, refusal: countRefused + refused.Reason}, nil
 }
 
-// isAbsent tells a deleted queue from one whose node is down, for which RabbitMQ also replies 404.
-func isAbsent(reason string) bool { return strings.HasPrefix(reason, "NOT_FOUND - no queue") }
+const countRefused = "the source refused to count the queue: "
 
 func (c *counter) close() {
 	for _, conn := range c.open {

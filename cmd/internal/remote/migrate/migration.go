@@ -315,7 +315,7 @@ func checkAccess(user string, permissions []object, queues []*queue, depths map[
 	for _, q := range queues {
 		pattern, d := readable[q.Vhost], depths[q.queueID]
 		unreadable := pattern != nil && !pattern.MatchString(q.Name)
-		if !unreadable && d.denied && strings.Contains(d.refusal, "configure access") { // RabbitMQ 4.2.6 and 4.3.0
+		if !unreadable && strings.HasPrefix(d.refusal, countRefused+"ACCESS_REFUSED - configure access") { // RabbitMQ 4.2.6 and 4.3.0
 			return fmt.Errorf("user %q needs the configure permission, as well as read, to count queue %q in vhost %q: "+
 				"grant it with rabbitmqctl set_permissions", user, q.Name, q.Vhost)
 		}

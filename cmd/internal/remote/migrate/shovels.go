@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -58,9 +59,9 @@ func (s shovelStatus) running() bool { return s.State == "running" }
 func (s shovelStatus) refused() bool { return s.Flow == "flow" }
 
 // tooLarge reports whether the shovel has stopped at a message that exceeds Warren's size limit.
-func (s shovelStatus) tooLarge() bool {
-	return !s.running() && strings.Contains(s.Reason, "CONTENT_TOO_LARGE")
-}
+func (s shovelStatus) tooLarge() bool { return !s.running() && tooLargeReason.MatchString(s.Reason) }
+
+var tooLargeReason = regexp.MustCompile(`^[a-z ,:;]*CONTENT_TOO_LARGE - `) // no quoted name precedes it
 
 // shovels manages a migration's shovels in Warren.
 type shovels struct {

@@ -290,8 +290,28 @@ func TestRefusalsChangeNothing(t *testing.T) {
 // RabbitMQ 4.2.6 and 4.3.0 refuse a passive declare without the configure permission.
 func TestMissingConfigurePermissionIsNamed(t *testing.T) {
 	q := &queue{queueID: queueID{"/", "jobs"}}
-	refused := depth{denied: true, refusal: "ACCESS_REFUSED - configure access to queue 'jobs' in vhost '/' refused for user 'u'"}
-	wantError(t, checkAccess("u", nil, []*queue{q}, map[queueID]depth{q.queueID: refused}), "needs the configure permission")
+	for reason, want := range map[string]string{
+		"configure access to queue 'jobs' in vhost '/' refused for user 'u'":        "needs the configure permission",
+		"read access to queue 'configure access' in vhost '/' refused for user 'u'": "may not read",
+	} {
+		refused := depth{denied: true, refusal: "the source refused to count the queue: ACCESS_REFUSED - " + reason}
+		wantError(t, checkAccess("u", nil, []*queue{q}, map[queueID]depth{q.queueID: refused}), want)
+	}
+}
+
+func TestDeniedVhostIsRecognizedWhateverItsName(t *testing.T) {
+	for reason, want := range map[string]bool{
+		"access to vhost '/' refused for user 'u'":                                  true,
+		"access to vhost 'connection limit' refused for user 'u'":                   true,
+		"access to vhost '/' refused for user 'is reached'":                         true,
+		"access to vhost '/' refused for user 'u': connection limit (0) is reached": false,
+		"connection refused for user 'u': user connection limit (0) is reached":     false,
+		"vhost refused for user not found":                                          false,
+	} {
+		if got := deniesVhost(&amqp.Error{Code: amqp.NotAllowed, Reason: "NOT_ALLOWED - " + reason}); got != want {
+			t.Errorf("%s: got %t, want %t", reason, got, want)
+		}
+	}
 }
 
 func TestRefusedPasswordIsNamed(t *testing.T) {

@@ -13,7 +13,11 @@ func TestTurn(t *testing.T) {
 	refused := shovelStatus{shovelID: shovelID{Name: "s"}, State: "terminated", Reason: "connection refused"}
 	missing := shovelStatus{shovelID: shovelID{Name: "s"}, State: "terminated", Pending: 1,
 		Reason: `queue "full": the queue does not exist`}
-	tooLarge := shovelStatus{shovelID: shovelID{Name: "s"}, State: "terminated", Reason: "CONTENT_TOO_LARGE - a message of…"}
+	tooLarge := shovelStatus{shovelID: shovelID{Name: "s"}, State: "terminated",
+		Reason: "source: a message cannot be forwarded and stays in the source; remove it or the cause, then restart the " +
+			"shovel or link: CONTENT_TOO_LARGE - a message of…"}
+	misnamed := shovelStatus{shovelID: shovelID{Name: "s"}, State: "terminated",
+		Reason: `source: queue "CONTENT_TOO_LARGE - jobs": the queue does not exist or is unavailable`}
 	type sight struct {
 		second int
 		status shovelStatus
@@ -29,6 +33,7 @@ func TestTurn(t *testing.T) {
 	}{
 		{"all moved", []sight{{0, running(10, 0), empty}}, 10, true, ""},
 		{"message too large", []sight{{0, tooLarge, filled}}, 0, false, "CONTENT_TOO_LARGE"},
+		{"a queue named like that refusal", []sight{{0, misnamed, filled}}, 0, false, ""},
 		{"deliveries on the wire", []sight{{0, running(4, 0), empty}}, 4, false, ""},
 		{"others took the rest", []sight{{0, running(4, 0), empty}, {1, running(4, 0), empty}}, 4, true, ""},
 		{"unconfirmed", []sight{{0, running(4, 6), empty}, {9, running(4, 6), empty}}, 4, false, ""},
