@@ -136,7 +136,7 @@ func (t *adminTarget) advertisedHTTP(ctx context.Context, order nodeOrder) (list
 // the tag that the whole command needs.
 func statusForChange(ctx context.Context, conn *client.Connection) (native.ClusterStatus, error) {
 	status, err := conn.ClusterStatus(ctx)
-	if errors.Is(err, client.ErrAccessRefused) && strings.Contains(err.Error(), "monitoring tag") {
+	if errors.Is(err, client.ErrAccessRefused) && strings.HasSuffix(brokerMessage(err), " the monitoring tag") {
 		err = errNotAdministrator
 	}
 	return status, err
@@ -151,19 +151,20 @@ func (t *streamTarget) AfterApply() error {
 // explainHTTP names the flags that can fix a failed request.
 func (t *adminTarget) explainHTTP(err error) error {
 	status := adminapi.Status(err)
-	badLogin := status == http.StatusUnauthorized && strings.HasPrefix(err.Error(), "Login failed")
+	refused := func(start string) bool {
+		return status == http.StatusUnauthorized && strings.HasPrefix(err.Error(), start)
+	}
 	switch {
 	case errors.Is(err, context.Canceled):
 		return fmt.Errorf("interrupted%.0w", err)
 	case status == http.StatusUnauthorized && t.login.user == "" && t.login.token == "":
 		return fmt.Errorf("%w (tried as %s): log in with --user and WARREN_PASSWORD or --password-file",
 			err, builtInLogin)
-	case badLogin && t.login.user != "" && t.login.password == "":
+	case refused("Login failed") && t.login.user != "" && t.login.password == "":
 		return fmt.Errorf("%w: give the password in WARREN_PASSWORD or with --password-file", err)
-	case status == http.StatusUnauthorized && (strings.HasPrefix(err.Error(), "Not administrator") ||
-		strings.HasPrefix(err.Error(), "Not management")):
+	case refused("Not administrator"), refused("Not management"):
 		return fmt.Errorf("%w: this command needs a user with the %s tag", err, cmp.Or(t.tag, "administrator"))
-	case status != 0 && t.login.tls == nil && strings.Contains(err.Error(), "TLS"):
+	case status == http.StatusBadRequest && t.login.tls == nil && strings.HasPrefix(err.Error(), tlsRequired):
 		return fmt.Errorf("%w: connect with --tls or --tls-ca", err)
 	case status == 0 && adminapi.Temporary(err):
 		return fmt.Errorf("%w (see --http and --timeout)", err)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +13,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/protocol/native"
 )
 
 // target holds the connection flags shared by all commands that connect to a cluster.
@@ -196,14 +196,21 @@ func lastDialError(err error) string {
 	return ""
 }
 
+// brokerMessage returns the broker's message in err, or "". It contains names that users choose, so
+// match only its start or its end.
+func brokerMessage(err error) string {
+	refused, _ := errors.AsType[*client.Error](err)
+	return cmp.Or(refused, new(client.Error)).Message
+}
+
+const tlsRequired = "this node requires TLS; "
+
 // explainDial is like explain, but also names the flags that fix a refused login.
 func (t *target) explainDial(err error) error {
-	var refused *client.Error
 	switch {
-	case !errors.As(err, &refused):
-	case t.login.tls == nil && strings.Contains(refused.Message, "TLS"):
+	case t.login.tls == nil && strings.HasPrefix(brokerMessage(err), "NOT_ALLOWED - "+tlsRequired):
 		return fmt.Errorf("%w: connect with --tls or --tls-ca", err)
-	case refused.Code != native.AccessRefused:
+	case !errors.Is(err, client.ErrAccessRefused):
 	case t.login.anonymous():
 		return fmt.Errorf("%w: log in with --user and WARREN_PASSWORD or --password-file", err)
 	case t.login.user != "" && t.login.password == "":
@@ -215,22 +222,22 @@ func (t *target) explainDial(err error) error {
 // explain rewrites timeouts, cancellation, refusals and a missing virtual host as actionable
 // messages.
 func (t *target) explain(err error) error {
-	switch {
+	switch last, timedOut := lastDialError(err), errors.Is(err, context.DeadlineExceeded); {
 	case err == nil:
 		return nil
-	case errors.Is(err, context.DeadlineExceeded) && (strings.Contains(lastDialError(err), "LDAP directory is unavailable") ||
-		strings.Contains(lastDialError(err), "authentication service is unavailable")):
-		return fmt.Errorf("could not log in within %v%s", t.Timeout, lastDialError(err))
-	case errors.Is(err, context.DeadlineExceeded) && strings.Contains(lastDialError(err), "cannot be reached from here"):
+	case timedOut && (strings.HasPrefix(last, ": NO_LEADER - the LDAP directory is unavailable") ||
+		strings.HasPrefix(last, ": NO_LEADER - the authentication service is unavailable")):
+		return fmt.Errorf("could not log in within %v%s", t.Timeout, last)
+	case timedOut && strings.HasPrefix(last, ": the leader is ") && strings.Contains(last, ", which cannot be reached"):
 		return fmt.Errorf("%w was found within %v through %s%s; if the leader is running, give --servers an address "+
-			"that leads to it, such as a port forward", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), lastDialError(err))
-	case errors.Is(err, client.ErrNoLeader) && errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%w was found within %v through %s%s", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), lastDialError(err))
-	case errors.Is(err, client.ErrNotAllowed) && strings.Contains(err.Error(), "vhost "+t.Vhost+" not found"):
+			"that leads to it, such as a port forward", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), last)
+	case timedOut && errors.Is(err, client.ErrNoLeader):
+		return fmt.Errorf("%w was found within %v through %s%s", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), last)
+	case brokerMessage(err) == "NOT_ALLOWED - vhost "+t.Vhost+" not found":
 		return fmt.Errorf("%w: select another with --vhost, or create it with warren declare vhost", err)
 	case tlsHint(err) != "":
 		return fmt.Errorf("%w%s", err, tlsHint(err))
-	case errors.Is(err, context.DeadlineExceeded):
+	case timedOut:
 		return fmt.Errorf("no response within %v: %w", t.Timeout, err)
 	case errors.Is(err, context.Canceled):
 		return errors.New("interrupted")

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -147,5 +150,28 @@ func TestStatusShowsWarnings(t *testing.T) {
 		{ID: "n1", State: native.StateLeader, Warning: "a port is open"}}})
 	if err != nil || !strings.HasSuffix(out.String(), "\nwarning: n1: a port is open\n") {
 		t.Errorf("got %q, %v", out.String(), err)
+	}
+}
+
+func TestAdviceAfterATimeoutDoesNotDependOnNames(t *testing.T) {
+	for last, want := range map[string]string{
+		"NO_LEADER - the LDAP directory is unavailable; try again later":         "could not log in",
+		"NO_LEADER - the authentication service is unavailable; try again later": "could not log in",
+		"the leader is a:1, which cannot be reached from here: no such host":     "such as a port forward",
+		`OVERLOADED - vhost "LDAP directory is unavailable" has its share`:       "no leader was found",
+		`OVERLOADED - vhost "cannot be reached from here" has its share`:         "no leader was found",
+	} {
+		err := fmt.Errorf("%w: %w (last error: %w)", client.ErrNoLeader, context.DeadlineExceeded, errors.New(last))
+		got := new(target).explain(err).Error()
+		if !strings.Contains(got, want) || want == "no leader was found" && !strings.HasSuffix(got, last) {
+			t.Errorf("%s: got %q, want %q", last, got, want)
+		}
+	}
+}
+
+func TestRefusedUserIsNotTakenForAMissingVhost(t *testing.T) {
+	refusal := &client.Error{Code: native.NotAllowed, Message: "NOT_ALLOWED - access to vhost '/' refused for user 'vhost / not found'"}
+	if got := (&target{Vhost: "/"}).explain(refusal); got != refusal {
+		t.Errorf("got %q, want the refusal without advice", got)
 	}
 }

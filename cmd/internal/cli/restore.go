@@ -142,7 +142,8 @@ func (c *restoreCommand) checkTarget(ctx context.Context, holdLinks bool) (*admi
 	if err != nil {
 		return nil, err
 	} else if c.Queue == "" {
-		if err = api.CheckRestore(ctx, c.options(holdLinks)); err != nil && c.Standby && strings.Contains(err.Error(), "--replace") {
+		err = api.CheckRestore(ctx, c.options(holdLinks))
+		if c.Standby && strings.HasSuffix(fmt.Sprint(err), "--replace to replace these objects with those of the backup") {
 			err = fmt.Errorf("%w; to promote a running standby, write --replace into its promote file", err)
 		}
 		return api, err

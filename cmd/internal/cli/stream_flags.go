@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 
@@ -39,7 +38,7 @@ func (f *streamFlags) streamOptions() (client.StreamOptions, error) {
 
 // explainNotStream rewrites the broker's refusal of stream arguments, whose wording is RabbitMQ's.
 func explainNotStream(err error, queue string) error {
-	if errors.Is(err, client.ErrPreconditionFailed) && strings.Contains(err.Error(), "' of queue type rabbit_") {
+	if text := brokerMessage(err); strings.HasSuffix(text, " rabbit_classic_queue") || strings.HasSuffix(text, " rabbit_quorum_queue") {
 		return fmt.Errorf("queue %s is not a stream, which --offset, --cursor, --filter and --print-offset "+
 			"require; nothing was consumed", queue)
 	}
@@ -49,7 +48,7 @@ func explainNotStream(err error, queue string) error {
 // explainStream rewrites the broker's refusal of a get or a purge on a stream. advice completes the
 // sentence.
 func explainStream(err error, queue, advice string) error {
-	if errors.Is(err, client.ErrNotImplemented) && strings.Contains(err.Error(), "stream") {
+	if text, _, _ := strings.Cut(brokerMessage(err), "'"); strings.HasSuffix(text, " not supported by stream queues queue ") {
 		return fmt.Errorf("queue %s is a stream, %s", queue, advice)
 	}
 	return err

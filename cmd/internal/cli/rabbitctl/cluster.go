@@ -134,7 +134,7 @@ func (c *call) awaitOnlineNodes() error {
 func (c *call) forget() error {
 	err := c.api.Do(c.ctx, http.MethodPost, adminsocket.ForgetPath, c.args[0], nil)
 	if adminapi.Status(err) == http.StatusConflict {
-		return errors.New(strings.Replace(err.Error(), ", or add ?force=true", "", 1))
+		return errors.New(strings.TrimSuffix(err.Error(), ", or add ?force=true"))
 	}
 	return err
 }

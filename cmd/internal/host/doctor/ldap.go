@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"regexp"
 	"strings"
 
 	"github.com/warrenmq/warren/broker/diagnosis"
@@ -16,8 +17,10 @@ const (
 	checkLDAPRights = "LDAP rights"
 )
 
-// serviceRefused is part of the error for a wrong service password.
-const serviceRefused = "refuses the service account"
+// ldapNames matches the URLs, hosts and DNs in an error.
+var ldapNames = regexp.MustCompile(`ldaps?://\S+|: lookup \S+|"\w+=(?:[^"\\]|\\.)*"`)
+
+func withoutNames(err error) string { return ldapNames.ReplaceAllString(err.Error(), "") }
 
 // LDAP checks each server of the directory from this host. It stops at one that refuses the service
 // account, because each failed bind counts towards a lockout.
@@ -33,7 +36,7 @@ func LDAP(ctx context.Context, settings server.LDAP) (results []diagnosis.Result
 			results = append(results, diagnosis.Found(checkLDAP, "%s was not checked, to avoid a lockout", url).
 				As(diagnosis.Skipped, "correct the service account first"))
 		} else if findings, err := settings.Check(ctx); err != nil {
-			results, refused = append(results, ldapFailure(checkLDAP, err)...), strings.Contains(err.Error(), serviceRefused)
+			results, refused = append(results, ldapFailure(checkLDAP, err)...), strings.Contains(withoutNames(err), "refuses the service account")
 		} else {
 			results = append(results, describeLDAPServer(settings, url, findings)...)
 		}
@@ -74,7 +77,7 @@ var ldapRemedies = []struct{ cause, remedy string }{
 func ldapFailure(check string, err error) []diagnosis.Result {
 	remedy := "check the server and the --ldap settings"
 	for _, r := range ldapRemedies {
-		if strings.Contains(err.Error(), r.cause) {
+		if strings.Contains(withoutNames(err), r.cause) {
 			remedy = r.remedy
 			break
 		}

@@ -1,8 +1,10 @@
 package doctor
 
 import (
+	"errors"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -41,6 +43,21 @@ func TestBindNameWithoutAnAttributeIsAWarning(t *testing.T) {
 		{UserDN: "{username}@x", NameAttribute: "uid"}, {UserDN: "{username}@x", UserFilter: "(cn={username})"}} {
 		if results := LDAP(t.Context(), settings); (len(results) == 1) != (i == 0) {
 			t.Errorf("%+v: got %v", settings, results)
+		}
+	}
+}
+
+func TestLDAPRemedyDoesNotDependOnNames(t *testing.T) {
+	const missing = `LDAP Result Code 32 "No Such Object"`
+	for failure, want := range map[string]string{
+		`ldaps://a:636: read "ou=TLS,o=x": ` + missing:                               "check the DNs",
+		`ldaps://a:636: read the groups of "cn=\"the service account\"": ` + missing: "check the DNs",
+		`ldaps://TLS:636: dial tcp: lookup TLS: no such host`:                        "check the host",
+		`ldaps://a:636: TLS handshake: EOF`:                                          "that the server has TLS",
+		`without a service account, the lookup needs the user's password`:            "give it with",
+	} {
+		if got := ldapFailure(checkLDAP, errors.New(failure))[0].Remedy; !strings.Contains(got, want) {
+			t.Errorf("%s: got %q, want %q", failure, got, want)
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (c *Client) Trace(ctx context.Context, vhost string, filter url.Values) (io
 	switch {
 	case Status(err) == http.StatusNotFound && err.Error() == "Not Found":
 		return nil, errors.New("the cluster cannot trace messages: upgrade every node")
-	case Status(err) == http.StatusBadRequest && strings.Contains(err.Error(), `unknown query parameter "correlation_id"`):
+	case Status(err) == http.StatusBadRequest && strings.HasPrefix(err.Error(), `unknown query parameter "correlation_id"`):
 		return nil, errors.New("the leader's release cannot select by correlation ID: upgrade every node")
 	case err != nil:
 		return nil, c.explain(err)
