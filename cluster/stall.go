@@ -160,7 +160,7 @@ func (n *Node) probeDisks(ctx context.Context, servers []string) <-chan diskProb
 	for _, server := range servers {
 		if !n.spawn(func() {
 			r, err := n.sendRequest(ctx, server, request{Op: opProbeDisk})
-			if strings.HasPrefix(r.Error, "unsupported request type") {
+			if strings.HasPrefix(r.Error, unsupportedRequest) {
 				// An older release cannot probe, and counts as healthy if it answers.
 				r, err = n.sendRequest(ctx, server, request{Op: opStatus})
 			}

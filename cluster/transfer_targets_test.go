@@ -42,7 +42,7 @@ func TestOlderReleaseCanTakeOver(t *testing.T) {
 			n.streams.Handle(transport.KindRequest, func(_ peer.Member, c net.Conn) {
 				defer c.Close()
 				var q request
-				r := reply{Error: "unsupported request type"}
+				r := reply{Error: "unsupported request type 9"}
 				if readMessage(c, &q) == nil && q.Op == opStatus {
 					r = n.statusReply()
 				}

@@ -31,7 +31,7 @@ func errorOf(err error) *amqp10.Error {
 	e := broker.AsError(err)
 	_, reason, _ := strings.Cut(e.Message, " - ")
 	condition := cmp.Or(conditions[e.Code], amqp10.ConnectionForced)
-	if strings.HasPrefix(reason, "user_id property") { // AMQP 0-9-1 has no code of its own for this
+	if strings.HasPrefix(e.Message, "PRECONDITION_FAILED - user_id property") { // AMQP 0-9-1 has no code for it
 		condition = amqp10.UnauthorizedAccess
 	}
 	return amqp10.Errorf(condition, "%s", cmp.Or(reason, e.Message))

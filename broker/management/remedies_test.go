@@ -20,3 +20,12 @@ func TestRefusalsNameTheRemedy(t *testing.T) {
 		})
 	}
 }
+
+func TestQueueNameDoesNotSuggestToRemoveQuotes(t *testing.T) {
+	const path = "/api/queues/%2F/invalid%20arg%20'note'%20:%20%7Bunacceptable_type,longstr%7D"
+	start(t).steps([]step{
+		{"PUT", path, `{"arguments":{"note":"true","x-max-length":-1}}`, 400, `{value_negative,-1}"`},
+		{"PUT", path, `{}`, 201, ""},
+		{"PUT", path, `{"arguments":{"note":"true","x-max-length":1}}`, 400, `current is none"`},
+	})
+}

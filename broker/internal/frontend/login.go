@@ -6,7 +6,6 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/fsm"
 )
 
 // Defaults are the login and the vhost of clients that name none. Empty fields select guest and "/".
@@ -48,9 +47,7 @@ func (c *Conn) PasswordOrCertificate(user, password string, d Defaults) auth.Log
 // VhostRefusal tells whether [Conn.Open] has failed for a missing or a forbidden vhost. A limit has
 // the same code.
 func VhostRefusal(err error, user string) (missing, forbidden bool) {
-	if err == nil || broker.AsError(err).Code != fsm.NotAllowed {
-		return false, false
-	}
 	text := broker.AsError(err).Message
-	return strings.HasSuffix(text, " not found"), strings.HasSuffix(text, "refused for user '"+user+"'")
+	return strings.HasPrefix(text, "NOT_ALLOWED - vhost ") && strings.HasSuffix(text, " not found"),
+		strings.HasPrefix(text, "NOT_ALLOWED - access to vhost ") && strings.HasSuffix(text, " for user '"+user+"'")
 }

@@ -122,8 +122,9 @@ type liftedLimit struct {
 // liftLimit removes the limit that a refusal names if Warren's own export has set it, and reports
 // whether it did. A limit may be lowered below what already exists.
 func (p *planner) liftLimit(v fsm.VhostInfo, refusal string) bool {
+	end := refusal[strings.LastIndexAny(refusal, `'"`)+1:] // follows the quoted names
 	for name, value := range p.draft.VhostLimits(v.Number).All {
-		named := strings.Contains(refusal, name) || name == maxQueues && strings.Contains(refusal, "queue limit")
+		named := strings.Contains(end, name) || name == maxQueues && strings.HasSuffix(end, ") is reached")
 		if named && p.ownExport && p.limited[reference{vhosts, v.Name, name}] {
 			p.lifted = append(p.lifted, liftedLimit{v.Name, limit{name, value}})
 			p.setLimit(v.Name, limit{name, -1})

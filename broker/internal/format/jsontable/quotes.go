@@ -7,8 +7,8 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-var refusedString = regexp.MustCompile(
-	`invalid arg '([^']+)' .*: (?:("expected integer, got longstr")|\{unacceptable_type,longstr\})`)
+var refusedString = regexp.MustCompile(`(?s)^PRECONDITION_FAILED - invalid arg '([^']+)' .*: ` +
+	`(?:("expected integer, got longstr")|\{unacceptable_type,longstr\})(?: \(.* default queue type\))?$`)
 
 // ExplainQuotes adds the remedy to the refusal of an argument that holds a number or a boolean as a
 // string. The refusal itself has RabbitMQ's text, which is meant for AMQP clients.
