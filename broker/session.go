@@ -382,7 +382,7 @@ func (l *leadership) noQueue(name, vhost string) error {
 	if l.context.Err() != nil {
 		return proposer.NotLeaderError()
 	}
-	return errorf(fsm.NotFound, "NOT_FOUND - no queue '%s' in vhost '%s'", name, vhost)
+	return errorf(fsm.NotFound, "NOT_FOUND - no queue '%s' in vhost '%s'", name, vhost) // shovels match its start
 }
 
 func (s *Session) markOwner() {

@@ -102,6 +102,7 @@ func (l *leadership) admit(s *Session, id *auth.Identity, vhost string, kind ses
 	var ok bool
 	// Look up the vhost and the permissions under mu, so that a concurrent change sees the session.
 	if s.Vhost, ok = l.machine.Vhost(vhost); !ok && (kind == clientSession || vhost != "") {
+		// The wording is protocol: the warren command and frontend.VhostRefusal match it.
 		return errorf(fsm.NotAllowed, "NOT_ALLOWED - vhost %s not found", vhost)
 	}
 	s.bindVhost()

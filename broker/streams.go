@@ -14,7 +14,7 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// notForStreams returns RabbitMQ's error for a method that streams lack.
+// notForStreams returns RabbitMQ's error for a method that streams lack. The CLI matches it.
 func notForStreams(method string, d *dispatch.Dispatcher) error {
 	return errorf(fsm.NotImplemented, "NOT_IMPLEMENTED - %s not supported by stream queues queue '%s' in vhost '%s'",
 		method, d.Queue().Name, d.Queue().Vhost)
@@ -31,7 +31,7 @@ func explainStreamRefusal(err error, level uint16) error {
 }
 
 // streamOptions checks a new consumer against the type of its queue, and returns its options if that
-// is a stream. The errors are RabbitMQ's.
+// is a stream. The errors are RabbitMQ's, and shovels and the CLI match their wording.
 func (ch *Channel) streamOptions(d *dispatch.Dispatcher, want *Consumer) (o streamarg.Options, err error) {
 	q, arguments := d.Queue(), amqp091.Table(want.Arguments)
 	invalid := func(argument, detail string) error {

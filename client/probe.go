@@ -64,7 +64,7 @@ func (all failedProbes) cause() error {
 	}
 	if f, ok := errors.AsType[*notLeaderError](best.err); ok && f.reason == "" {
 		for _, p := range all {
-			if p.addr == f.leader && !has[*notLeaderError](p.err) {
+			if p.addr == f.leader && !has[*notLeaderError](p.err) { // the warren command matches this text
 				// The leader's error is not wrapped, because it must not end the search.
 				return fmt.Errorf("%w, which cannot be reached from here: %v", best.err, p.err)
 			}

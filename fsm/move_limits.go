@@ -24,7 +24,7 @@ func (l *moveLimits) check(queues []*queue, size msgstore.Sizes) Result {
 			full, l.full[q] = older(full, q), true
 		}
 	}
-	switch {
+	switch { // the ending "would drop messages" is protocol: the warren command then suggests --evict
 	case full == nil:
 		return Result{}
 	case l.all && full.discardsAtOnce():

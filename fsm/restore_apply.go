@@ -125,7 +125,7 @@ func (s *state) checkEmpty(replace bool) Result {
 	case replace:
 		return refuse(PreconditionFailed, "the cluster is not empty (messages: %d), and a restore replaces only a cluster "+
 			"without messages: consume them, or restore into a new cluster", messages)
-	case messages == 0 && s.featureLevel >= feature.Hold:
+	case messages == 0 && s.featureLevel >= feature.Hold: // warren restore matches the text's end
 		return refuse(PreconditionFailed, "the cluster is not empty (%s), but holds no messages: add --replace to "+
 			"replace these objects with those of the backup", strings.Join(found, ", "))
 	}

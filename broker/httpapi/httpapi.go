@@ -228,7 +228,7 @@ func (a *api) remove(w http.ResponseWriter, r *http.Request, id *auth.Identity) 
 	switch {
 	case err == nil:
 		w.WriteHeader(http.StatusNoContent)
-	case errors.Is(err, broker.ErrMemberRunning):
+	case errors.Is(err, broker.ErrMemberRunning): // rabbitmqctl removes the text's end
 		writeError(w, http.StatusConflict, "not_removed", err.Error()+"; stop it first, or add ?force=true")
 	case broker.AsError(err).Code == fsm.AccessRefused:
 		writeFailure(w, refused(err))

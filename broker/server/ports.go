@@ -96,7 +96,7 @@ func (p *clientPorts) rules(spec *portSpec, secure *listener.TLS, required bool)
 	switch {
 	case spec.plainAs == "":
 		port.RefusePlain, port.PlainReason = spec.refusePlain, "this port requires TLS; "+remedy
-	case required:
+	case required: // the wording is protocol: the warren command matches its start
 		port.RefusePlain, port.PlainReason = spec.refusePlain, "this node requires TLS; "+remedy
 	}
 	return port

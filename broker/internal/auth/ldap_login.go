@@ -100,6 +100,7 @@ func (a *Authenticator) askLDAP(ctx context.Context, l Login, attempt throttle.A
 	case errors.Is(err, ldap.ErrRefused):
 		return nil, refuse(err.Error())
 	}
+	// The wording is protocol: the warren command matches its start.
 	return nil, outage(err, "the LDAP directory is unavailable; try again later, or see the node's log")
 }
 

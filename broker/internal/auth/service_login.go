@@ -16,7 +16,7 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// ServiceUnavailable tells a client that the web service has not decided.
+// ServiceUnavailable tells a client that the web service has not decided. The CLI matches its start.
 const ServiceUnavailable = "the authentication service is unavailable; try again later, or see the node's log"
 
 // usesService reports whether the web service checks a login. Unless it replaces the stored users, it

@@ -125,6 +125,7 @@ func (c *Checker) mayStay(a *auth.Access) bool {
 	return a.Connects || c.Operator && a.Is(auth.Administrator)
 }
 
+// vhostRefusal's start and end are protocol: client, migrate and frontend.VhostRefusal match them.
 func (c *Checker) vhostRefusal() string {
 	return fmt.Sprintf("access to vhost '%s' refused for user '%s'", c.Vhost.Name, c.User)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
-// Require returns an AccessRefused error unless the user has a role.
+// Require returns an AccessRefused error unless the user has a role. The CLI matches its end.
 func Require(user *auth.Principal, role auth.Role) error {
 	if user.Is(role) {
 		return nil
@@ -29,6 +29,7 @@ func refuseResource(user, vhost string, p auth.Permission, kind, name string) er
 		kind, name, vhost, user, p)
 }
 
+// refuseTopic's wording is protocol: federation links match its start.
 func refuseTopic(user, vhost string, p auth.Permission, exchange, key string) error {
 	return failure.Errorf(fsm.AccessRefused,
 		"ACCESS_REFUSED - access to topic '%s' in exchange '%s' in vhost '%s' refused for user '%s': no %s permission",

@@ -153,7 +153,8 @@ func sameArgument(a, b *table.Field) bool {
 	return a.Equal(b)
 }
 
-// Inequivalent refuses a redeclaration in which an argument or a flag differs.
+// Inequivalent refuses a redeclaration in which an argument or a flag differs. The wording is protocol:
+// federation links, STOMP and AMQP 1.0 match it.
 func Inequivalent(argument, kind, name, vhost, received, current string) command.Result {
 	return command.Invalid("inequivalent arg '%s' for %s '%s' in vhost '%s': received %s but current is %s",
 		argument, kind, name, vhost, received, current)
