@@ -154,7 +154,7 @@ func (s *state) applyNext(d *command.Decoder, ring *hashRing) (Result, error) {
 // audit compares the leader's hash with this node's hash at the same index. An unknown index or
 // hash version is not treated as a mismatch (rule 15).
 func (s *state) audit(a *Audit, ring *hashRing) {
-	if own, ok := ring.audit(a.Index); ok && a.Version == s.hashVersion() && own != a.Hash {
+	if own, ok := ring.audit(a.Index); ok && a.Version == hashVersion(s.featureLevel) && own != a.Hash {
 		s.entry.suspect = a
 	}
 }

@@ -67,7 +67,7 @@ func verifyImage(b []byte, totals map[uint64]msgstore.Totals, level uint16) (*im
 // decodeExportImage is decodeImage for untrusted bytes. It refuses formats above a feature level.
 func decodeExportImage(b []byte, level uint16) (*image, error) {
 	version, err := readImageVersion(b)
-	if newest := featureLevels[level].imageVersion; err == nil && version > uint64(newest) {
+	if newest := imageVersion(level); err == nil && version > uint64(newest) {
 		return nil, fmt.Errorf("its state has version %d, but feature level %d reads up to %d: %w",
 			version, level, newest, store.ErrNewerFormat)
 	}
@@ -84,7 +84,7 @@ func decodeExportImage(b []byte, level uint16) (*image, error) {
 	case err != nil:
 		return nil, errors.New("its state is malformed")
 	}
-	if l := featureLevels[i.v3.FeatureLevel]; i.Version != l.imageVersion || i.HashVersion != l.hashVersion {
+	if i.Version != imageVersion(i.v3.FeatureLevel) || i.HashVersion != hashVersion(i.v3.FeatureLevel) {
 		return nil, fmt.Errorf("its versions do not match its feature level %d", i.v3.FeatureLevel)
 	}
 	return i, nil

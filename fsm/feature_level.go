@@ -15,46 +15,19 @@ import (
 // MaxFeatureLevel returns the highest feature level that this release supports.
 //
 //go:noinline
-func MaxFeatureLevel() uint16 { return uint16(len(featureLevels) - 1) }
+func MaxFeatureLevel() uint16 { return feature.Max }
 
-// featureLevel describes what one level introduces besides commands, whose levels are in
-// internal/command/opcode.go. A released level never changes.
-type featureLevel struct {
-	imageVersion uint16       // version of the snapshots and exports written at this level
-	hashVersion  uint16       // version of the state hash at this level
-	migrate      func(*state) // runs in apply when the state reaches this level; may be nil
-}
+// Each level has its own version of the snapshot image and of the state hash.
+func imageVersion(level uint16) uint16 { return oldestImageVersion + level }
+func hashVersion(level uint16) uint16  { return HashVersion + level }
 
-var featureLevels = []featureLevel{
-	0:  {imageVersion: 2, hashVersion: HashVersion},
-	1:  {imageVersion: 3, hashVersion: 4, migrate: (*state).migrateToTypedPolicies},
-	2:  {imageVersion: 4, hashVersion: 5},
-	3:  {imageVersion: 5, hashVersion: 6, migrate: (*state).addEventExchange},
-	4:  {imageVersion: 6, hashVersion: 7},
-	5:  {imageVersion: 7, hashVersion: 8},
-	6:  {imageVersion: 8, hashVersion: 9},
-	7:  {imageVersion: 9, hashVersion: 10},
-	8:  {imageVersion: 10, hashVersion: 11, migrate: (*state).migrateToStreamPolicies},
-	9:  {imageVersion: 11, hashVersion: 12, migrate: (*state).tieStoredShovels},
-	10: {imageVersion: 12, hashVersion: 13},
-	11: {imageVersion: 13, hashVersion: 14},
-	12: {imageVersion: 14, hashVersion: 15},
-	13: {imageVersion: 15, hashVersion: 16},
-	14: {imageVersion: 16, hashVersion: 17},
-	15: {imageVersion: 17, hashVersion: 18},
-	16: {imageVersion: 18, hashVersion: 19},
-	17: {imageVersion: 19, hashVersion: 20, migrate: (*state).addQoS0Queues},
-	18: {imageVersion: 20, hashVersion: 21},
-	19: {imageVersion: 21, hashVersion: 22},
-	20: {imageVersion: 22, hashVersion: 23},
-	21: {imageVersion: 23, hashVersion: 24},
-	22: {imageVersion: 24, hashVersion: 25},
-	23: {imageVersion: 25, hashVersion: 26},
-	24: {imageVersion: 26, hashVersion: 27},
-	25: {imageVersion: 27, hashVersion: 28},
-	26: {imageVersion: 28, hashVersion: 29},
-	27: {imageVersion: 29, hashVersion: 30},
-	28: {imageVersion: 30, hashVersion: 31},
+// migrations holds what apply runs when the state reaches a level. A released level never changes.
+var migrations = map[uint16]func(*state){
+	feature.TypedPolicies:  (*state).migrateToTypedPolicies,
+	feature.Events:         (*state).addEventExchange,
+	feature.StreamPolicies: (*state).migrateToStreamPolicies,
+	feature.ShovelTies:     (*state).tieStoredShovels,
+	feature.MQTTQueues:     (*state).addQoS0Queues,
 }
 
 // The levels that other packages depend on. Package [feature] documents each.
@@ -113,9 +86,7 @@ func (m *Machine) FeatureLevel() uint16 { return uint16(m.featureLevel.Load()) }
 // HashVersion returns the version of the state hash at the current feature level.
 //
 //go:noinline
-func (m *Machine) HashVersion() uint16 { return featureLevels[m.FeatureLevel()].hashVersion }
-
-func (s *state) hashVersion() uint16 { return featureLevels[s.featureLevel].hashVersion }
+func (m *Machine) HashVersion() uint16 { return hashVersion(m.FeatureLevel()) }
 
 // applyRaiseFeatureLevel returns an error, which stops the node, for an unsupported level.
 func (s *state) applyRaiseFeatureLevel(c *RaiseFeatureLevel) error {
@@ -130,7 +101,7 @@ func (s *state) applyRaiseFeatureLevel(c *RaiseFeatureLevel) error {
 
 func (s *state) raiseFeatureLevel(level uint16) {
 	s.featureLevel = level
-	if migrate := featureLevels[level].migrate; migrate != nil {
+	if migrate := migrations[level]; migrate != nil {
 		migrate(s)
 	}
 }

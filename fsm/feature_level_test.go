@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -53,7 +54,7 @@ func TestFormatsFollowTheFeatureLevel(t *testing.T) {
 		w.is("image and hash versions", [2]uint16{image.Version, image.HashVersion}, want)
 		hashes = append(hashes, image.Hash)
 	}
-	w.is("the hash covers the level", len(slices.Compact(hashes)), len(featureLevels))
+	w.is("the hash covers the level", len(slices.Compact(hashes)), feature.Max+1)
 	w.do(RaiseFeatureLevel{Level: 0})
 	w.is("level after an attempt to lower it", w.FeatureLevel(), MaxFeatureLevel())
 }

@@ -100,8 +100,7 @@ type bindingImage struct {
 }
 
 func (i *image) capture(v *saver) {
-	level := featureLevels[v.featureLevel]
-	i.Version, i.HashVersion, i.Hash = level.imageVersion, level.hashVersion, v.hash
+	i.Version, i.HashVersion, i.Hash = imageVersion(v.featureLevel), hashVersion(v.featureLevel), v.hash
 	i.Index, i.Term, i.Clock, i.Cluster, i.Leader = v.index, v.term, v.clock, v.cluster, v.leader
 	i.LastNumber, i.LastStamp, i.Cursor = v.lastNumber, v.lastStamp, [2]uint64{v.cursor.queue, v.cursor.sequence}
 	for _, n := range v.counters.all() {

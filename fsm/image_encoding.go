@@ -32,7 +32,7 @@ func (i *image) pieces() [][]byte {
 // eachSection calls code, which encodes or decodes, for each section of the given version.
 func (i *image) eachSection(version uint16, code func(section any) error) error {
 	for _, s := range i.list() {
-		if s.since <= version {
+		if imageVersion(s.level) <= version {
 			if err := code(s.section); err != nil {
 				return err
 			}
@@ -51,7 +51,7 @@ func newImageEncoder(w io.Writer) *msgpack.Encoder {
 
 // refuseNewerImage returns an error if the encoded state has a version that is too new to read.
 func refuseNewerImage(b []byte) error {
-	newest := featureLevels[MaxFeatureLevel()].imageVersion
+	newest := imageVersion(feature.Max)
 	if version, err := readImageVersion(b); err == nil && version > uint64(newest) {
 		return fmt.Errorf("snapshot image version is %d, this release reads up to %d: %w",
 			version, newest, store.ErrNewerFormat)
@@ -62,7 +62,7 @@ func refuseNewerImage(b []byte) error {
 // allowsSharedFiles reports whether the encoded state has reached feature.SharedFiles.
 func allowsSharedFiles(b []byte) bool {
 	version, err := readImageVersion(b)
-	return err == nil && version >= uint64(featureLevels[feature.SharedFiles].imageVersion)
+	return err == nil && version >= uint64(imageVersion(feature.SharedFiles))
 }
 
 // decodeImage is the inverse of pieces, for an image that refuseNewerImage has accepted.

@@ -43,7 +43,7 @@ func (i *image) fill(s *state, messages map[uint64]*msgstore.Queue) error {
 		i.v17.Marks.load, i.mqttQueues.load, i.holds.load, i.workQueues.loadPaused, i.v30.Uncounted.load,
 		i.insertQueues,
 		// What refers to queues.
-		i.mqttQueues.pair, i.loadBindings, i.streams.load, i.loadProducers, i.loadWindows, i.loadUploads,
+		i.mqttQueues.pair, i.loadBindings, i.streams.load, i.loadProducers, i.loadUploadsAndWindows,
 		i.annotated.load, i.workQueues.loadDelayIDs, i.mqtt.load, i.restore.load)
 }
 
@@ -141,9 +141,7 @@ func (i *image) loadBindings(l *loader) error {
 	return nil
 }
 
-func (i *image) loadWindows(l *loader) error { return l.dedup.Load(i.Windows) }
-
-func (i *image) loadUploads(l *loader) error {
+func (i *image) loadUploadsAndWindows(l *loader) error {
 	l.uploads.Load(i.Uploads)
-	return nil
+	return l.dedup.Load(i.Windows)
 }

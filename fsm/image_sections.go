@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
@@ -26,7 +27,7 @@ type saver struct {
 // offsets are added to the numbers of vhosts, exchanges, queues and cursors, and to those of users.
 type offsets struct{ object, user uint64 }
 
-// sections holds the sections after the first. One with several subjects is named for its version.
+// sections holds the sections after the first. One with several subjects is named for its image version.
 type sections struct {
 	v3            sectionV3
 	accounts      accountsSection
@@ -51,7 +52,7 @@ type sections struct {
 }
 
 type listedSection struct {
-	since uint16 // the first image version that has it; several sections may share one
+	level uint16 // the first feature level whose images have it
 	section
 }
 
@@ -59,26 +60,26 @@ type listedSection struct {
 func (i *image) list() []listedSection {
 	return []listedSection{
 		{0, i},
-		{3, &i.v3},
-		{4, &i.accounts},
-		{5, &i.v5},
-		{6, &i.restore},
-		{7, &i.sessions},
-		{9, &i.streams},
-		{10, &i.keptPolicies},
-		{11, &i.v11},
-		{14, &i.annotated},
-		{15, &i.mqtt},
-		{16, &i.federation},
-		{17, &i.v17},
-		{19, &i.mqttQueues},
-		{20, &i.linkHold},
-		{22, &i.nativeClients},
-		{23, &i.holds},
-		{24, &i.earlierTTLs},
-		{26, &i.workQueues},
-		{28, &i.scale},
-		{30, &i.v30},
+		{feature.TypedPolicies, &i.v3},
+		{feature.Users, &i.accounts},
+		{feature.Parameters, &i.v5},
+		{feature.Restore, &i.restore},
+		{feature.Sessions, &i.sessions},
+		{feature.Streams, &i.streams},
+		{feature.StreamPolicies, &i.keptPolicies},
+		{feature.VhostLimits, &i.v11},
+		{feature.AMQP10, &i.annotated},
+		{feature.MQTT, &i.mqtt},
+		{feature.Federation, &i.federation},
+		{feature.MarkRuns, &i.v17},
+		{feature.MQTTQueues, &i.mqttQueues},
+		{feature.LinkHold, &i.linkHold},
+		{feature.Clients, &i.nativeClients},
+		{feature.Hold, &i.holds},
+		{feature.EarlierTTL, &i.earlierTTLs},
+		{feature.WorkQueues, &i.workQueues},
+		{feature.ScaledLimits, &i.scale},
+		{feature.ScheduledJobs, &i.v30},
 	}
 }
 

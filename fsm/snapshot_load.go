@@ -50,7 +50,7 @@ func buildState(r *msgstore.Restored) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
-	if got := s.hash(); got != i.Hash && i.HashVersion == s.hashVersion() && len(r.Corruptions) == 0 {
+	if got := s.hash(); got != i.Hash && i.HashVersion == hashVersion(s.featureLevel) && len(r.Corruptions) == 0 {
 		return nil, fmt.Errorf("%w: the state at index %d has hash %x, but the snapshot recorded %x",
 			store.ErrManifest, i.Index, got, i.Hash)
 	}

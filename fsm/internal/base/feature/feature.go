@@ -1,7 +1,10 @@
 // Package feature lists the feature levels at which the behaviour of a cluster changes. The level of
-// each command is in package command, and the formats of each level are in package fsm. Packages
-// client, cluster and protocol cannot import it, and repeat the numbers that they need.
+// each command is in package command. Packages client, cluster and protocol cannot import this one,
+// and repeat the numbers that they need.
 package feature
+
+// Max is the highest level that this release supports.
+const Max = 28
 
 // A released level never changes.
 const (
