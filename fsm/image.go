@@ -23,7 +23,7 @@ type image struct {
 	Clock       int64
 	Cluster     string
 	Leader      string
-	Boots       []bootImage
+	Boots       []MemberBoot
 	LastNumber  uint64
 	LastStamp   uint64
 	Cursor      [2]uint64
@@ -39,11 +39,6 @@ type image struct {
 	Users       []userImage // only users that have limits
 
 	sections `msgpack:"-"` // each is a further array
-}
-
-type bootImage struct {
-	Server string
-	Boot   [16]byte
 }
 
 type vhostImage struct {
@@ -101,13 +96,11 @@ type bindingImage struct {
 
 func (i *image) capture(v *saver) {
 	i.Version, i.HashVersion, i.Hash = imageVersion(v.featureLevel), hashVersion(v.featureLevel), v.hash
-	i.Index, i.Term, i.Clock, i.Cluster, i.Leader = v.index, v.term, v.clock, v.cluster, v.leader
+	i.Index, i.Term, i.Clock = v.index, v.term, v.clock
+	i.Cluster, i.Leader, i.Boots = v.cluster, v.leader, v.boots
 	i.LastNumber, i.LastStamp, i.Cursor = v.lastNumber, v.lastStamp, [2]uint64{v.cursor.queue, v.cursor.sequence}
 	for _, n := range v.counters.all() {
 		i.Counters = append(i.Counters, *n)
-	}
-	for _, b := range v.boots {
-		i.Boots = append(i.Boots, bootImage{Server: b.Server, Boot: b.Boot})
 	}
 	for _, x := range v.vhosts {
 		encoded := vhostImage{Number: x.number, Name: x.name,

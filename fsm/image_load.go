@@ -58,7 +58,7 @@ func (l *loader) run(steps ...func(*loader) error) error {
 
 func (i *image) loadGlobals(l *loader) error {
 	l.globals = globals{index: i.Index, term: i.Term, clock: i.Clock, realTime: i.v17.RealTime, cluster: i.Cluster,
-		leader: i.Leader, lastNumber: i.LastNumber, cursor: dropCursor{i.Cursor[0], i.Cursor[1]},
+		leader: i.Leader, boots: i.Boots, lastNumber: i.LastNumber, cursor: dropCursor{i.Cursor[0], i.Cursor[1]},
 		featureLevel: i.v3.FeatureLevel, strategyExempt: i.v3.StrategyExempt}
 	if !l.realTime.Load(l.clock) {
 		return fmt.Errorf("%w: the clock offsets are invalid", store.ErrManifest)
@@ -67,9 +67,6 @@ func (i *image) loadGlobals(l *loader) error {
 		if at < len(i.Counters) {
 			*n = i.Counters[at]
 		}
-	}
-	for _, b := range i.Boots {
-		l.boots = append(l.boots, MemberBoot{Server: b.Server, Boot: b.Boot})
 	}
 	for _, u := range i.Users {
 		l.setUserLimits(u.Name, resourceLimits{limitConnections: u.Limits[0], limitChannels: u.Limits[1], limitRate: u.Rate})

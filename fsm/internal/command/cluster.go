@@ -83,7 +83,7 @@ func decodeLeaderResumed(d *Decoder) Command {
 }
 
 // MemberBoot identifies one run of a member's process by its boot ID, which the member sends when
-// it opens a Raft connection.
+// it opens a Raft connection. Snapshots encode its fields, which therefore never change.
 type MemberBoot struct {
 	Server string
 	Boot   [16]byte
