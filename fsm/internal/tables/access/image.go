@@ -72,7 +72,7 @@ func (t *Table) Load(i *Image) error {
 	t.lastUser = i.LastUser
 	t.defaults = Defaults{NewCluster: i.NewCluster, UsersCreated: i.UsersCreated}
 	for _, u := range i.Users {
-		t.setUser(UserInfo{Number: u.Number, Name: u.Name, Tags: u.Tags, Algorithm: u.Algorithm, Hash: u.Hash})
+		t.setUser(UserInfo(u))
 	}
 	for _, p := range i.Permissions {
 		v, r := t.vhostForUser(p.Vhost, p.User)
