@@ -185,10 +185,12 @@ func (c *checker) checkAttempt(r *receipt, all []*receipt) {
 		return
 	}
 	var outages []*outage
+	since, until := c.published[r.message].Add(-heartbeatTimeout), r.received.Add(heartbeatTimeout)
 	for _, s := range c.sessions {
-		if s.queue == r.session.queue {
-			outages = append(outages, s.outagesDuring(c.published[r.message].Add(-heartbeatTimeout),
-				r.received.Add(heartbeatTimeout))...)
+		for _, o := range s.outages {
+			if s.queue == r.session.queue && (Period{o.Start, c.timeline.noticed(o)}).overlaps(since, until) {
+				outages = append(outages, o)
+			}
 		}
 	}
 	for _, o := range outages {

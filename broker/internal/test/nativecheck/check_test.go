@@ -209,6 +209,16 @@ func TestPlantedFaults(t *testing.T) {
 			s.freeze(s.worker, 3, 9)
 			s.deliver(s.other, 1, 5.2)
 		}},
+		"attempt long after a close in a freeze": {"", func(s *scene) {
+			o := s.freeze(s.other, 0, 9)
+			o.End, o.closing = o.Start, true
+			s.find(s.worker, 2).attempt = 2
+		}},
+		"attempt long after the freeze of a close": {"ATTEMPT", func(s *scene) {
+			o := s.freeze(s.other, 0, 8)
+			o.End, o.closing = o.Start, true
+			s.find(s.worker, 3).attempt = 2
+		}},
 		"attempt in a freeze": {"ATTEMPT", func(s *scene) {
 			s.freeze(s.other, 3, 9)
 			s.find(s.worker, 2).attempt = 2

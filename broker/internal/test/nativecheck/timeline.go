@@ -126,10 +126,24 @@ func (t *Timeline) cause(o *outage, wait time.Duration) Cause {
 // mayUseAttempts reports whether an outage may look like a worker's crash to a leader that stays.
 // That includes a worker that closes its connection while a fault keeps it from saying why.
 func (t *Timeline) mayUseAttempts(o *outage) bool {
-	return t.cause(o, deliveryWait) == SameLeader || o.closing && sometime(o.Start, o.End, func(at time.Time) bool {
-		leader, ok := t.leader(at)
-		return t.isFrozen(o.host, at) || ok && t.troubled(leader, o.host, at)
-	})
+	return t.cause(o, deliveryWait) == SameLeader ||
+		o.closing && sometime(o.Start, o.End, func(at time.Time) bool { return t.isUnheard(o.host, at) })
+}
+
+// noticed returns when the leader learns of an outage's end. Until it learns of a close, it delivers
+// to that session.
+func (t *Timeline) noticed(o *outage) time.Time {
+	at := o.End
+	for o.closing && at.Sub(o.End) < queueWait && t.isUnheard(o.host, at) {
+		at = at.Add(timelineStep)
+	}
+	return at
+}
+
+// isUnheard reports whether a fault may keep what a client sends from the leader.
+func (t *Timeline) isUnheard(host string, at time.Time) bool {
+	leader, ok := t.leader(at)
+	return t.isFrozen(host, at) || ok && t.troubled(leader, host, at)
 }
 
 func (t *Timeline) isFrozen(host string, at time.Time) bool {
