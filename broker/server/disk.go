@@ -11,6 +11,7 @@ import (
 	"sync"
 	"syscall"
 
+	"github.com/warrenmq/warren/broker/internal/limit/removal"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -39,14 +40,22 @@ const (
 	burstDivisor  = 4
 )
 
-// reserveFile is the name of the disk reserve in the data directory.
-const reserveFile = "reserve"
+// Removed files are freed at full speed while less than this is free above twice MinDiskFree, where
+// the node begins to throttle publishers.
+const removalMargin = 512 << 20
+
+// Names in the data directory.
+const (
+	reserveFile = "reserve"
+	removedDir  = "removed"
+)
 
 // disk tracks the free space in the data directory's file system.
 type disk struct {
 	minFree uint64 // free bytes below which the disk counts as full; from Config.MinDiskFree
 	dir     string
-	space   vfs.Spacer   // nil if the file system cannot report free space
+	space   vfs.Spacer // counts removed files as free; nil if the file system cannot report free space
+	removal *removal.FS
 	reserve *vfs.Reserve // nil if minFree is 0 or space is nil
 
 	allowsBursts bool // no snapshot interval is configured
@@ -56,16 +65,22 @@ type disk struct {
 	settled   bool       // two snapshots have been taken at the index in reclaimed
 }
 
-// openDisk initializes s.disk, and wraps files with the disk reserve if one is configured.
+// openDisk initializes s.disk. It wraps files with paced removal, and with the disk reserve if one
+// is configured. The caller must close s.disk.removal, even after an error.
 func (s *Server) openDisk(files vfs.FS) (vfs.FS, error) {
 	c := s.config
-	s.disk = &disk{minFree: c.MinDiskFree, dir: c.Cluster.DataDir}
-	s.disk.space, _ = c.Cluster.Files.(vfs.Spacer)
-	if s.disk.space == nil || c.MinDiskFree == 0 {
-		return files, nil
+	space, _ := c.Cluster.Files.(vfs.Spacer)
+	paced := removal.New(files, removal.Options{Dir: filepath.Join(c.Cluster.DataDir, removedDir), Space: space,
+		MinFree: 2*c.MinDiskFree + removalMargin, Logger: c.Logger})
+	s.disk = &disk{minFree: c.MinDiskFree, dir: c.Cluster.DataDir, removal: paced}
+	if space != nil {
+		s.disk.space = paced
+	}
+	if space == nil || c.MinDiskFree == 0 {
+		return paced, nil
 	}
 	var err error
-	s.disk.reserve, err = vfs.NewReserve(files, filepath.Join(c.Cluster.DataDir, reserveFile), int64(c.MinDiskFree/reserveDivisor))
+	s.disk.reserve, err = vfs.NewReserve(paced, filepath.Join(c.Cluster.DataDir, reserveFile), int64(c.MinDiskFree/reserveDivisor))
 	return s.disk.reserve, err
 }
 

@@ -46,7 +46,7 @@ func (s *Server) metricSources(report func() nodeinfo.Report) metrics.Config {
 			SpansExported: exported, SpansDropped: dropped,
 			Report: report(), Raft: s.node.Stats(), Presence: s.node.Presence(), AppliedIndex: applied,
 			MemoryAlarm: strings.Contains(short, "memory"), DiskAlarm: strings.Contains(short, "disk"),
-			LiveHeap: liveHeap(), MaxLiveHeap: maxLiveHeap, MinDiskFree: minDiskFree}
+			LiveHeap: liveHeap(), MaxLiveHeap: maxLiveHeap, MinDiskFree: minDiskFree, RemovedBytes: s.disk.removal.Waiting()}
 	}
 	links := func() []federation.Status { return federation.Current(s.shovels.runner) }
 	return metrics.Config{Node: node, Census: s.broker.Census, Links: links, MaxObjects: max(s.config.Metrics.MaxQueues, 0)}

@@ -192,6 +192,9 @@ func (s *Server) open() (err error) {
 			if s.machine != nil {
 				_ = s.machine.Close()
 			}
+			if s.disk != nil {
+				s.disk.removal.Close()
+			}
 			_ = s.unlock()
 		}
 	}()
@@ -386,7 +389,9 @@ func (s *Server) shutdown(err error, stopHolder, stop context.CancelFunc, work *
 	if s.service != nil {
 		s.service.Close()
 	}
-	return errors.Join(closed, s.machine.Close(), s.unlock())
+	closed = errors.Join(closed, s.machine.Close())
+	s.disk.removal.Close()
+	return errors.Join(closed, s.unlock())
 }
 
 func (s *Server) wait(ctx context.Context) error {

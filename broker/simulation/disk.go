@@ -150,6 +150,8 @@ func (f *file) Allocate(size int64) error {
 	return f.files.gate.pass(func() error { return f.File.Allocate(size) })
 }
 
+func (f *file) SoleHandle() bool { return vfs.SoleHandle(f.File) }
+
 func (f *file) Sync() error {
 	if strings.HasPrefix(f.Name(), dataDir+"/log/seg-") {
 		time.Sleep(f.files.sync)

@@ -14,8 +14,8 @@ import (
 
 // nodeFiles has the patterns of what a node stores in its data directory, besides its identity and its
 // lock. No node opens a directory that has stable but no identity, so stable is deleted last.
-const nodeFiles = "messages committed reserve oauth-keys.json transfer-spool shovel-spool log.damaged-* log.db.damaged-* " +
-	"stable.damaged-* snapshots.damaged-* snapshots log log.db stable"
+const nodeFiles = "messages committed removed reserve oauth-keys.json transfer-spool shovel-spool log.damaged-* " +
+	"log.db.damaged-* stable.damaged-* snapshots.damaged-* snapshots log log.db stable"
 
 // resetMarker returns the file whose presence means that a reset has begun.
 func resetMarker(dataDir string) string { return filepath.Join(adminsocket.Dir(dataDir), "reset") }

@@ -3,8 +3,8 @@
 //
 // The package is exported for Warren's own use. Applications use client and broker/server.
 //
-// The invariant is that a linked segment is never recycled, truncated or rewritten (rule 16). Every
-// change to a segment passes through [File], which enforces three rules:
+// The invariant is that a linked segment is never recycled, truncated or rewritten while it has a
+// name (rule 16). Every such change passes through [File], which enforces three rules:
 //
 //   - Only a sealed segment is linked.
 //   - A sealed segment is neither written nor truncated.

@@ -38,6 +38,7 @@ type node struct {
 	synced    []byte
 	pending   []dataOp // writes and truncations that are visible but not yet synced
 	badOffset int64    // reads that cover this offset fail with EIO; 0 for none
+	handles   int      // opened and not closed since the last Crash
 }
 
 // dataOp is a write at an offset. If bytes is nil, it truncates the file to that offset.
@@ -129,6 +130,7 @@ func (n *node) crash(r *rand.Rand, seen map[*node]bool) {
 		}
 	}
 	n.pending = nil
+	n.handles = 0
 	n.data = slices.Clone(n.synced)
 }
 
@@ -245,6 +247,7 @@ func (m *Mem) OpenFile(name string, flag int, perm os.FileMode) (File, error) {
 	if flag&os.O_TRUNC != 0 && !n.isDir() {
 		n.write(dataOp{})
 	}
+	n.handles++
 	return &memFile{m: m, n: n, name: name, epoch: m.epoch, flag: flag}, nil
 }
 
@@ -271,7 +274,7 @@ func (m *Mem) Stat(name string) (os.FileInfo, error) {
 	if n == nil {
 		return nil, pathError("stat", name, os.ErrNotExist)
 	}
-	return n.info(name), nil
+	return m.info(n, name), nil
 }
 
 func (m *Mem) MkdirAll(name string, perm os.FileMode) error {
@@ -372,11 +375,30 @@ func (m *Mem) SyncDir(name string) error {
 	return nil
 }
 
-func (n *node) info(name string) os.FileInfo {
-	return memInfo{name: path.Base(name), size: int64(len(n.data)), mode: n.mode}
+func (m *Mem) info(n *node, name string) os.FileInfo {
+	return memInfo{m: m, n: n, name: path.Base(name), size: int64(len(n.data)), mode: n.mode}
+}
+
+// links counts the names that the file has now.
+func (i memInfo) links() int {
+	i.m.mu.Lock()
+	defer i.m.mu.Unlock()
+	return i.m.root.countLinks(i.n)
+}
+
+func (n *node) countLinks(file *node) (count int) {
+	if n == file {
+		return 1
+	}
+	for _, child := range n.names {
+		count += child.countLinks(file)
+	}
+	return count
 }
 
 type memInfo struct {
+	m    *Mem
+	n    *node
 	name string
 	size int64
 	mode os.FileMode

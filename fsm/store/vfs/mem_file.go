@@ -110,7 +110,16 @@ func (f *memFile) Close() error {
 	err := f.enter("close")
 	defer f.m.mu.Unlock()
 	f.closed = true
+	if err == nil {
+		f.n.handles--
+	}
 	return err
+}
+
+func (f *memFile) SoleHandle() bool {
+	err := f.enter("stat")
+	defer f.m.mu.Unlock()
+	return err == nil && f.n.handles == 1
 }
 
 func (f *memFile) Stat() (os.FileInfo, error) {
@@ -119,7 +128,7 @@ func (f *memFile) Stat() (os.FileInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	return f.n.info(f.name), nil
+	return f.m.info(f.n, f.name), nil
 }
 
 func (f *memFile) Truncate(size int64) error {

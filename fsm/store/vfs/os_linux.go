@@ -28,3 +28,12 @@ func allocate(f *os.File, size int64) error {
 		return wrap("fallocate", f, err)
 	}
 }
+
+// SoleHandle tries to take a write lease, which Linux refuses while the file is open elsewhere.
+func (f osFile) SoleHandle() bool {
+	if _, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
+		return false
+	}
+	_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
+	return err == nil
+}

@@ -4,6 +4,7 @@ package vfs
 
 import (
 	"os"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -37,4 +38,11 @@ func openFileLimit() uint64 {
 		return 0
 	}
 	return limit.Cur
+}
+
+func links(info os.FileInfo) (n int, known bool) {
+	if s, ok := info.Sys().(*syscall.Stat_t); ok {
+		return int(s.Nlink), true
+	}
+	return 0, false
 }

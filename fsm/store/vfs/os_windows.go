@@ -93,3 +93,5 @@ func freeSpace(dir string) (free uint64, err error) {
 
 // openFileLimit returns 0: Windows has no configurable limit on handles.
 func openFileLimit() uint64 { return 0 }
+
+func links(os.FileInfo) (n int, known bool) { return 0, false }

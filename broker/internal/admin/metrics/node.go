@@ -23,6 +23,7 @@ type Node struct {
 	MemoryAlarm, DiskAlarm bool   // this node's own
 	LiveHeap, MaxLiveHeap  uint64 // what the memory alarm compares, in bytes; MaxLiveHeap is 0 for no limit
 	MinDiskFree            uint64
+	RemovedBytes           uint64 // of files that are removed but not yet freed
 	LDAPFailures           uint64
 	HTTPAuthFailures       uint64
 	SpansExported          uint64
@@ -85,6 +86,8 @@ var nodeFigures = []figure[Node]{
 		func(n *Node) float64 { return float64(n.Presence.Voters - n.Presence.AbsentVoters) }},
 	{"warren_memory_used_bytes", "", "Live heap at the last garbage collection, which decides the memory alarm.",
 		func(n *Node) float64 { return float64(n.LiveHeap) }},
+	{"warren_disk_removed_bytes", "", "Size of the removed files that wait to be freed. The node counts it as free space.",
+		func(n *Node) float64 { return float64(n.RemovedBytes) }},
 	{"warren_ldap_failures_total", "", "Times that an LDAP server could not check a login. Wrong passwords do not count.",
 		func(n *Node) float64 { return float64(n.LDAPFailures) }},
 	{"warren_auth_http_failures_total", "", "Questions that the authentication service did not decide. Denials do not count.",
