@@ -39,6 +39,8 @@ type bench struct {
 	Prefetch   int           `placeholder:"1000" help:"Prefetch count per consumer."`
 	JSON       bool          `name:"json" help:"Print JSON instead of a table."`
 
+	BacklogBytes int64 `type:"size" default:"1GB" help:"Size of the backlog that the workload day grows, consumes and purges."`
+
 	Connect     int    `placeholder:"N" help:"Instead of publishing, connect N clients at once and measure the time until all have an open channel. AMQP clients are spread over the nodes."`
 	Permissions bool   `help:"With --local, run the clients as a stored user whose permissions are look-ahead patterns."`
 	Executable  string `placeholder:"FILE" help:"Warren binary for the nodes that bench starts (default: this one)."`
@@ -71,7 +73,8 @@ func workloadNames() string {
 	group := func(name string, of []loadgen.Workload) string {
 		return fmt.Sprintf("%s (%s to %s)", name, of[0].Name, of[len(of)-1].Name)
 	}
-	names = append(names, group("all", loadgen.Workloads), group("waiting", loadgen.Waiting), group("mixed", loadgen.Mixed))
+	names = append(names, group("all", loadgen.Workloads), group("waiting", loadgen.Waiting), group("mixed", loadgen.Mixed),
+		fmt.Sprintf("day (light traffic during housekeeping on one cluster; %s select its phases)", strings.Join(loadgen.DayParts(), ", ")))
 	return strings.Join(names, "; ")
 }
 
@@ -144,6 +147,9 @@ func (b *bench) check(workloads []loadgen.Workload) error {
 		}
 	}
 	for _, w := range workloads {
+		if w.Day != nil && (b.tlsRequested() || b.Local != 0 && b.Local < systems.Size) {
+			return usageErrorf("--workload day: requires at least %d nodes, without --tls", systems.Size)
+		}
 		o := loadgen.Options{Load: w.Load, Duration: b.Duration, Queue: b.Queue}
 		if starts {
 			o.Cluster = &systems.Cluster{}
@@ -180,8 +186,15 @@ func (b *bench) selectProtocol(workloads []loadgen.Workload) error {
 // workloads returns the selected workloads with the flags' overrides applied.
 func (b *bench) workloads() ([]loadgen.Workload, error) {
 	var all []loadgen.Workload
+	var day *loadgen.Day // all selected phases share one cluster
 	for name := range strings.SplitSeq(b.Workload, ",") {
-		if name == "all" {
+		if name == "day" || slices.Contains(loadgen.DayParts(), name) {
+			if day == nil {
+				day = &loadgen.Day{BacklogBytes: b.BacklogBytes}
+				all = append(all, day.Workload())
+			}
+			day.Parts = append(day.Parts, name)
+		} else if name == "all" {
 			all = append(all, loadgen.Workloads...)
 		} else if name == "waiting" {
 			all = append(all, loadgen.Waiting...)
@@ -266,7 +279,8 @@ func (b *bench) measure(ctx context.Context, std Streams, w loadgen.Workload, ti
 	case *loadgen.AMQP:
 		a.CoalesceWrites, a.AckEach = b.CoalesceWrites, w.AckEach
 	}
-	if isTerminal(std.Err) {
+	o.Log = func(line string) { fmt.Fprintf(std.Err, "%s %s: %s\n", time.Now().Format(phaseTime), title, line) }
+	if w.Day == nil && isTerminal(std.Err) {
 		var before uint64
 		o.Progress = func(elapsed time.Duration, confirmed, consumed uint64) {
 			fmt.Fprintf(std.Err, "\r\x1b[K%s %3.0f s: %d confirmed/s, %d consumed so far ", title, elapsed.Seconds(), confirmed-before, consumed)

@@ -24,13 +24,24 @@ func (b *bench) compare(ctx context.Context, std Streams, workloads []loadgen.Wo
 	if len(results) == 0 {
 		return failed
 	}
-	rows := loadgen.Compare(results, names)
+	report := comparison{loadgen.CompareDays(results, names), results, loadgen.Compare(results, names)}
 	if b.JSON {
-		err = printJSON(std.Out, map[string]any{"table": rows, "results": results})
-	} else {
-		err = errors.Join(printComparison(std.Out, names, rows), printCoalescing(std.Out, b.CoalesceWrites))
+		return errors.Join(printJSON(std.Out, report), failed)
 	}
-	return errors.Join(err, failed)
+	if len(report.Table) > 0 {
+		err = printComparison(std.Out, names, report.Table)
+	}
+	if len(report.Day) > 0 {
+		err = errors.Join(err, printDays(std.Out, report.Day))
+	}
+	return errors.Join(err, printCoalescing(std.Out, b.CoalesceWrites), failed)
+}
+
+// comparison is the JSON report of --against.
+type comparison struct {
+	Day     []loadgen.DayRow `json:"day,omitempty"`
+	Results []loadgen.Result `json:"results"`
+	Table   []loadgen.Row    `json:"table"`
 }
 
 // turn is one run of a comparison.
@@ -111,7 +122,7 @@ func (b *bench) runRounds(ctx context.Context, std Streams, turns []turn) ([]loa
 		s, w := t.system, t.workload
 		var r loadgen.Result
 		var err error
-		if b.Reuse && strings.HasPrefix(s.Name, "rabbitmq") && !w.KillLeader && !w.Restart {
+		if b.Reuse && strings.HasPrefix(s.Name, "rabbitmq") && !w.KillLeader && !w.Restart && w.Day == nil {
 			if reused == nil {
 				if reused, err = s.Start(ctx); err != nil {
 					return results, errors.Join(err, failed)

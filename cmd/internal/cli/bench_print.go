@@ -13,6 +13,9 @@ func printResult(out io.Writer, w loadgen.Workload, r loadgen.Result) error {
 	if w.Name != "" {
 		fmt.Fprintf(out, "%s: %s\n", w.Name, w.About)
 	}
+	if w.Day != nil {
+		return printDays(out, loadgen.CompareDays([]loadgen.Result{r}, []string{r.System}))
+	}
 	if w.NeedsAMQP() {
 		_, err := fmt.Fprintf(out, "%s\n\n", strings.Join(loadgen.FormatMetrics(&r), "; "))
 		return err

@@ -50,6 +50,8 @@ type Load struct {
 	RandomGaps bool `json:"random_gaps,omitempty"`
 	// Neighbour, if not nil, publishes beside the measured traffic.
 	Neighbour *Neighbour `json:"neighbour,omitempty"`
+	// Day, if not nil, lists the events during which the load is measured.
+	Day *Day `json:"day,omitempty"`
 }
 
 // NeedsAMQP reports whether only the AMQP 0-9-1 client can generate the load.
@@ -67,6 +69,8 @@ type Options struct {
 	Servers []int
 	// Progress, if not nil, is called once per second with the totals so far.
 	Progress func(elapsed time.Duration, confirmed, consumed uint64)
+	// Log, if not nil, receives a line when a phase of a Day begins or ends.
+	Log func(line string)
 }
 
 // Cluster lets a run kill, restart and observe nodes.
@@ -90,8 +94,11 @@ type run struct {
 	begin    time.Time
 	ledgers  []*ledger.Ledger // one per queue with fan-out, otherwise one in total
 
-	publishing context.Context // cancelled when the publishing phase ends
-	draining   context.Context // cancelled when the wait for the last confirms ends
+	publishing    context.Context // cancelled when the publishing phase ends
+	endPublishing func()          // ends that phase early
+	draining      context.Context // cancelled when the wait for the last confirms ends
+
+	timeline *timeline // if not nil, records each delivery
 
 	published, confirmed, consumed, failed atomic.Uint64
 	lastConfirm, lastDelivery              atomic.Int64 // nanoseconds since begin
@@ -109,6 +116,17 @@ type run struct {
 // newHistogram returns a latency histogram in microseconds that covers up to ten minutes.
 func newHistogram() *hdrhistogram.Histogram { return hdrhistogram.New(1, 600_000_000, 3) }
 
+func newRun(o Options) *run {
+	var seed [8]byte
+	rand.Read(seed[:])
+	r := &run{o: o, id: binary.LittleEndian.Uint64(seed[:]), confirms: newHistogram(), endToEnd: newHistogram()}
+	r.ledgers = []*ledger.Ledger{ledger.New(r.id, o.Publishers)}
+	for o.FanOut && len(r.ledgers) < o.Queues {
+		r.ledgers = append(r.ledgers, ledger.New(r.id, o.Publishers))
+	}
+	return r
+}
+
 // Run generates the load and returns the measurements. It returns within a bounded time even if the
 // cluster is unresponsive, and early if ctx is cancelled.
 func Run(ctx context.Context, o Options) (Result, error) {
@@ -118,14 +136,10 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if err := checkRunning(o.Servers); err != nil {
 		return Result{}, err
 	}
-	var seed [8]byte
-	rand.Read(seed[:])
-	r := &run{o: o, id: binary.LittleEndian.Uint64(seed[:]), confirms: newHistogram(), endToEnd: newHistogram()}
-	r.ledgers = []*ledger.Ledger{ledger.New(r.id, o.Publishers)}
-	for o.FanOut && len(r.ledgers) < o.Queues {
-		r.ledgers = append(r.ledgers, ledger.New(r.id, o.Publishers))
+	if o.Day != nil {
+		return runDay(ctx, o)
 	}
-
+	r := newRun(o)
 	remove, err := r.declare(ctx)
 	if err == nil || ctx.Err() != nil { // after another error, the cluster is probably unreachable
 		defer remove()
@@ -192,6 +206,8 @@ func (o *Options) Check() error {
 		return errors.New("this workload kills nodes, so it requires a local cluster (--local 3)")
 	case o.Lasting && o.Cluster == nil:
 		return errors.New("this workload waits for snapshots, so it requires a local cluster (--local 3)")
+	case o.Day != nil:
+		return o.checkDay()
 	}
 	return o.checkPattern()
 }

@@ -99,19 +99,21 @@ var (
 
 // reported returns the metrics of a result's workload.
 func (r *Result) reported() []Metric {
-	all, median := metrics[r.Workload], confirmP50
+	all, p50 := metrics[r.Workload], confirmP50
 	switch {
 	case r.Load.Neighbour != nil:
 		return []Metric{endP50, endP99, neighbourRate}
+	case r.Load.Day != nil:
+		return []Metric{endP50, endP99}
 	case r.IdleCPU != nil:
 		return []Metric{leaderCPU, followerCPU}
 	case r.Operations != nil:
-		all, median = []Metric{operations, operationP50, operationP99, operationCPU}, operationP50
+		all, p50 = []Metric{operations, operationP50, operationP99, operationCPU}, operationP50
 	}
 	if r.FsyncDelayMS == 0 || r.Load.Window != 1 {
 		return all
 	}
-	inSeries := Metric{"fsyncs in series", true, func(r *Result) float64 { return median.value(r) / r.FsyncDelayMS }}
+	inSeries := Metric{"fsyncs in series", true, func(r *Result) float64 { return p50.value(r) / r.FsyncDelayMS }}
 	return append(slices.Clip(all), inSeries)
 }
 
@@ -125,12 +127,13 @@ type Row struct {
 	Ratio map[string]float64 `json:"ratio"`
 }
 
-// Compare returns one row per workload and metric, in the order in which the workloads ran.
+// Compare returns one row per workload and metric, in the order in which the workloads ran. It
+// leaves days to CompareDays.
 func Compare(results []Result, systems []string) []Row {
 	var rows []Row
 	done := map[string]bool{}
 	for _, r := range results {
-		if done[r.Workload] {
+		if done[r.Workload] || r.Load.Day != nil {
 			continue
 		}
 		done[r.Workload] = true
@@ -165,8 +168,7 @@ func compare(results []Result, systems []string, workload string, f Metric) Row 
 			}
 		}
 		if len(values) > 0 {
-			slices.Sort(values)
-			row.Median[system] = (values[(len(values)-1)/2] + values[len(values)/2]) / 2
+			row.Median[system] = median(values)
 		}
 	}
 	first := row.Median[systems[0]]
@@ -180,6 +182,12 @@ func compare(results []Result, systems []string, workload string, f Metric) Row 
 		}
 	}
 	return row
+}
+
+// median sorts values, which must not be empty, and returns their median.
+func median(values []float64) float64 {
+	slices.Sort(values)
+	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
 }
 
 // FormatMetrics returns the metrics of a result in human-readable form.

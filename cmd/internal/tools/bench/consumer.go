@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/tools/ledger"
 )
@@ -30,6 +31,9 @@ func (r *run) consume(ctx context.Context, c Consumer, account *ledger.Ledger) {
 		if s, ok := ledger.Read(body); ok && account.Delivered(s, redelivered) {
 			now := r.now()
 			_ = latencies.RecordValue((now - s.Sent) / 1e3)
+			if r.timeline != nil {
+				r.timeline.add(time.Duration(s.Sent), time.Duration(now-s.Sent))
+			}
 			if last > 0 {
 				gap = max(gap, now-last)
 			}

@@ -5,4 +5,6 @@
 // Each publisher has one goroutine that sends and one that collects confirms; each consumer has
 // one goroutine. They record latencies separately and merge them when they finish. A Pattern instead
 // has one goroutine per client, which waits for each answer.
+//
+// A Day (day*.go) keeps one load running while other clients cause housekeeping.
 package bench

@@ -85,6 +85,8 @@ type neighbour struct {
 	counted time.Time
 }
 
+func (r *run) neighbourQueue() string { return fmt.Sprintf("warren-bench-%016x-neighbour", r.id) }
+
 // startNeighbour returns once the run's neighbour has published for a while. In a local cluster, it
 // connects to a node that does not lead its queue, as most clients do. The caller must call stop
 // even if err is not nil.
@@ -93,7 +95,7 @@ func (r *run) startNeighbour(ctx context.Context) (n *neighbour, stop func(), er
 	if !ok || a.TLS != nil {
 		return nil, func() {}, errors.New("a neighbour requires AMQP 0-9-1, without --tls")
 	}
-	n = &neighbour{amqp: a, queue: fmt.Sprintf("warren-bench-%016x-neighbour", r.id), timeout: r.o.Timeout}
+	n = &neighbour{amqp: a, queue: r.neighbourQueue(), timeout: r.o.Timeout}
 	ctx, cancel := context.WithTimeout(ctx, r.o.Timeout+maxWarmUp)
 	defer cancel()
 	job := neighbourJob{*r.o.Neighbour, a.URLs[0], n.queue, 2*r.o.Timeout + maxWarmUp + r.o.Duration}

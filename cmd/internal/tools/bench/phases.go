@@ -143,8 +143,8 @@ func (r *run) closeAll(publishers []Publisher) {
 // startPublishers starts the publishing phase and returns a function that waits for the last
 // confirms.
 func (r *run) startPublishers(ctx context.Context, all []Publisher, limit time.Duration) (wait func()) {
-	var cancel, abandon context.CancelFunc
-	r.publishing, cancel = context.WithTimeout(ctx, limit)
+	var abandon context.CancelFunc
+	r.publishing, r.endPublishing = context.WithTimeout(ctx, limit)
 	r.draining, abandon = context.WithTimeout(ctx, limit+drainTimeout)
 	r.lastConfirm.Store(r.now())
 	var publishers sync.WaitGroup
@@ -154,7 +154,7 @@ func (r *run) startPublishers(ctx context.Context, all []Publisher, limit time.D
 	return func() {
 		publishers.Wait()
 		abandon()
-		cancel()
+		r.endPublishing()
 	}
 }
 

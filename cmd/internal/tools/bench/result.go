@@ -51,6 +51,9 @@ type Result struct {
 	// NeighbourPerSecond is the growth of the queue of Load.Neighbour, in messages.
 	NeighbourPerSecond float64 `json:"neighbour_per_second,omitempty"`
 
+	// Phases holds the measurements of a Day.
+	Phases []Phase `json:"phases,omitempty"`
+
 	// RestartMS is the time from when all nodes had stopped to the first delivery.
 	RestartMS float64 `json:"restart_to_first_message_ms,omitempty"`
 
@@ -70,13 +73,19 @@ type Result struct {
 	Load    Load         `json:"load"`
 }
 
-// Failure returns an error if a message was lost or a client operation failed.
+// Failure returns an error if a message was lost or a client operation failed, or if the leader
+// changed during a Day.
 func (r *Result) Failure() error {
 	switch {
 	case r.Lost > 0:
 		return fmt.Errorf("%d confirmed messages were not delivered", r.Lost)
 	case r.Errors > 0:
 		return fmt.Errorf("%d errors; first error: %s", r.Errors, r.FirstError)
+	}
+	for _, p := range r.Phases {
+		if p.Elections > 0 {
+			return fmt.Errorf("the cluster held an election during or just before the phase %s", p.Name)
+		}
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 
 	"github.com/warrenmq/warren/cluster/loopback"
@@ -182,6 +183,11 @@ func (r *rabbitMQ) startCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if runtime.GOOS == "linux" {
+		// The replicas of a stream listen on all addresses, and no setting changes that. This ties every
+		// listener to the device lo, spelled in bytes because Erlang removes quotes from flags.
+		r.env = append(r.env, "ERL_ZFLAGS=-kernel inet_default_listen_options [{bind_to_device,<<108,111>>}]")
+	}
 	protocol := &bench.AMQP{Quorum: true}
 	var clients []string
 	for i := range r.size {
@@ -193,6 +199,12 @@ func (r *rabbitMQ) startCluster(ctx context.Context) error {
 	}
 	r.Protocol, r.AMQP, r.leader = protocol, protocol.URLs, r.queueLeader
 	r.whole = func(ctx context.Context, queue string) error { return r.awaitReplicas(ctx, clients, queue) }
+	r.caughtUp = func(ctx context.Context, node int, queue string) error {
+		if err := awaitListening(ctx, r.nodes[node], clients[node]); err != nil {
+			return err
+		}
+		return r.awaitApplied(ctx, node, queue)
+	}
 	return r.form(ctx, clients)
 }
 
@@ -334,4 +346,19 @@ func (r *rabbitMQ) awaitReplicas(ctx context.Context, clients []string, queue st
 			return err
 		}
 	}
+}
+
+// awaitApplied waits until a node has applied what the first node has committed to a quorum queue.
+// The broker does the polling, because each start of rabbitmqctl takes much CPU time.
+func (r *rabbitMQ) awaitApplied(ctx context.Context, node int, queue string) error {
+	_, err := r.ctl(ctx, "eval", fmt.Sprintf(`Queue = '%%2F_%s',
+		#{commit_index := Committed} = ra:key_metrics({Queue, node()}),
+		Await = fun Again() ->
+			case catch ra:key_metrics({Queue, '%s@localhost'}) of
+				#{last_applied := Applied} when Applied >= Committed -> ok;
+				_ -> timer:sleep(100), Again()
+			end
+		end,
+		Await().`, queue, r.nodes[node].Name))
+	return err
 }

@@ -50,6 +50,8 @@ type Cluster struct {
 	leader  func(ctx context.Context, queue string) (*localcluster.Process, error)
 	// whole waits until all nodes replicate a queue. It is nil for NATS.
 	whole func(ctx context.Context, queue string) error
+	// caughtUp waits until a node that has just started has all of a queue. It is nil for NATS.
+	caughtUp func(ctx context.Context, node int, queue string) error
 }
 
 // newCluster creates an empty cluster and its temporary directory.
@@ -108,6 +110,20 @@ func (c *Cluster) LeaderNode(ctx context.Context, queue string) (int, error) {
 
 // Kill kills a node with SIGKILL and waits for it to exit.
 func (c *Cluster) Kill(node int) error { return c.nodes[node].Kill() }
+
+// StopNode stops a node gracefully.
+func (c *Cluster) StopNode(node int) { localcluster.Stop(c.nodes[node]) }
+
+// CatchUp implements bench.DayCluster.
+func (c *Cluster) CatchUp(ctx context.Context, node int, queue string) error {
+	if c.caughtUp == nil {
+		return errors.ErrUnsupported
+	}
+	if err := c.nodes[node].Start(); err != nil {
+		return err
+	}
+	return c.caughtUp(ctx, node, queue)
+}
 
 // Recover starts the nodes that were killed, and waits until all nodes replicate a queue.
 func (c *Cluster) Recover(ctx context.Context, queue string) error {

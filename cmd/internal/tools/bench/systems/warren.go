@@ -113,6 +113,7 @@ func startWarren(ctx context.Context, c *Cluster, o WarrenOptions) error {
 		_, err = all.AwaitHealthy(ctx, control)
 		return err
 	}
+	c.caughtUp = func(ctx context.Context, node int, _ string) error { return c.awaitInstall(ctx, node) }
 	c.leader = func(ctx context.Context, _ string) (*localcluster.Process, error) {
 		control, err := dial(ctx)
 		if err != nil {

@@ -24,6 +24,14 @@ func disk(dir string) (bytes int64, err error) {
 	return bytes, err
 }
 
+func free(dir string) (int64, error) {
+	var stat unix.Statfs_t
+	if err := unix.Statfs(dir, &stat); err != nil {
+		return 0, &fs.PathError{Op: "statfs", Path: dir, Err: err}
+	}
+	return int64(stat.Bfree * uint64(stat.Bsize)), nil
+}
+
 func evict(dir string) error {
 	return eachFile(dir, func(path string) error {
 		f, err := os.Open(path)

@@ -41,6 +41,10 @@ func ResetPeak(pid int) error { return resetPeak(pid) }
 // Disk returns the bytes that the files below a directory occupy. Hard links count once.
 func Disk(dir string) (int64, error) { return disk(dir) }
 
+// Free returns the free bytes of the file system that holds a directory. Unlike Disk, it accounts
+// for files that are unlinked but still open, and for those of all other programs.
+func Free(dir string) (int64, error) { return free(dir) }
+
 // Evict fsyncs the files below a directory and removes them from the page cache.
 func Evict(dir string) error { return evict(dir) }
 

@@ -16,4 +16,6 @@ func listeners(map[uint16]bool) ([]int, error) { return nil, errLinuxOnly }
 
 func disk(string) (int64, error) { return 0, errLinuxOnly }
 
+func free(string) (int64, error) { return 0, errLinuxOnly }
+
 func evict(string) error { return errLinuxOnly }
