@@ -45,6 +45,7 @@ type snapshotter struct {
 	outdated atomic.Bool  // a snapshot is due because the feature level rose
 	lost     atomic.Bool  // a snapshot is due because a corrupt one was set aside
 	running  atomic.Int32 // calls of take
+	awaited  atomic.Int32 // calls of Node.Snapshot
 
 	mu       sync.Mutex    // guards the fields below
 	index    uint64        // last index of the last snapshot
@@ -211,7 +212,22 @@ func (s *snapshotter) fillStats(stats *Stats) {
 }
 
 // Snapshot takes a snapshot now.
-func (n *Node) Snapshot() error { return n.snapshots.take(n.ctx) }
+func (n *Node) Snapshot() error {
+	n.snapshots.awaited.Add(1)
+	defer n.snapshots.awaited.Add(-1)
+	return n.snapshots.take(n.ctx)
+}
+
+// SnapshotIsUrgent reports whether something waits for the running snapshot: a call of Snapshot or
+// Close, or enough log for the next one.
+func (n *Node) SnapshotIsUrgent() bool {
+	select {
+	case <-n.stopping:
+		return true
+	default:
+		return n.snapshots.awaited.Load() > 0 || n.snapshots.logBytes.Load() >= n.snapshots.maxLogBytes
+	}
+}
 
 // snapshotBeforeStop lets the only voter save what may be intact only in its memory. It takes a
 // snapshot if one is due, as after corruption of a message file, or if the log is corrupt. It returns

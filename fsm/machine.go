@@ -319,6 +319,9 @@ type Options struct {
 	// Free returns the free disk space in bytes. Replace fails early if the new state would not
 	// fit. Nil means unlimited space.
 	Free func() (uint64, error)
+	// SnapshotIsUrgent reports whether the snapshot that is being written must finish as soon as it
+	// can. Otherwise it pauses between its steps. Nil means always.
+	SnapshotIsUrgent func() bool
 }
 
 // DefaultBodyMemory is the default of Options.BodyMemory.

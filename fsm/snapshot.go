@@ -141,6 +141,7 @@ func captureSnapshot(m *Machine, queues []queueView, messages []msgstore.QueueVi
 	s.KeepContents = stateOf(m).memory.Contents <= m.bodyMemory()
 	s.ShareFiles = stateOf(m).featureLevel >= feature.SharedFiles
 	s.ShareBodies = stateOf(m).featureLevel >= feature.SharedBodies
+	s.Urgent = m.options.SnapshotIsUrgent
 	s.WithQueues = func(numbers []uint64, f func(int, *msgstore.Queue)) {
 		runtime.Gosched() // let a waiting Apply take the lock first
 		m.mu.Lock()

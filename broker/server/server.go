@@ -193,7 +193,7 @@ func (s *Server) open() (err error) {
 				_ = s.machine.Close()
 			}
 			if s.disk != nil {
-				s.disk.removal.Close()
+				s.disk.removal.Close(context.Background())
 			}
 			_ = s.unlock()
 		}
@@ -252,7 +252,7 @@ func (s *Server) open() (err error) {
 	s.broker = broker.New(c.Broker)
 	s.machine = fsm.New(fsm.Options{Observer: s.broker, OnFatal: s.stateFailed, Files: c.Cluster.Files,
 		Dir: filepath.Join(c.Cluster.DataDir, "messages"), BodyMemory: c.Memory.Bodies, Memory: c.Memory.Stored, CollectRecords: c.CollectRecords, Room: s.disk.compactionBudget, Free: s.disk.free,
-		IndexMemoryMessages: c.IndexMemoryMessages, End: s.exitNow})
+		IndexMemoryMessages: c.IndexMemoryMessages, End: s.exitNow, SnapshotIsUrgent: s.snapshotIsUrgent})
 	c.Cluster.FSM, c.Cluster.Unreadable = s.machine.FSM(), fsm.Unreadable
 	c.Cluster.FeatureLevel = s.machine.FeatureLevel
 	c.Cluster.Incomplete, c.Cluster.DiskFree = s.machine.Incomplete, s.disk.free
@@ -390,7 +390,7 @@ func (s *Server) shutdown(err error, stopHolder, stop context.CancelFunc, work *
 		s.service.Close()
 	}
 	closed = errors.Join(closed, s.machine.Close())
-	s.disk.removal.Close()
+	s.disk.removal.Close(within)
 	return errors.Join(closed, s.unlock())
 }
 

@@ -67,6 +67,13 @@ func (s *Server) snapshotDue() bool {
 	return s.callsForSnapshot(unwritten) || s.machine.Mended()
 }
 
+// snapshotIsUrgent implements fsm.Options.SnapshotIsUrgent. With half of Memory.Unwritten in use, the
+// next snapshot is due too.
+func (s *Server) snapshotIsUrgent() bool {
+	_, unwritten := s.machine.Bodies()
+	return !s.running.Load() || s.node.SnapshotIsUrgent() || s.callsForSnapshot(unwritten/2)
+}
+
 // burstBytes returns cluster.Report.BurstBytes. A snapshot need not wait if most of the recent
 // bytes are bodies in the log, because it does not write those again.
 func (s *Server) burstBytes(free uint64) uint64 {

@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
@@ -21,8 +20,6 @@ const (
 	// syncStep is the number of unsynced bytes at which a Writer calls fsync. It is small because
 	// the Raft log's fsyncs queue behind any other data in flight to the disk.
 	syncStep = 2 << 20
-	// maxPause limits how long a Writer sleeps after an fsync; see Writer.Gentle.
-	maxPause = 100 * time.Millisecond
 	// blockEntries is the maximum number of entries in an index block.
 	blockEntries = 1 << 16
 	// firstBlockRead is the size, in bytes, up to which an index block is read with one call.
@@ -75,10 +72,10 @@ type Writer struct {
 	startLength int64  // length of the file when the Writer opened it
 	remove      func() // removes the file; nil unless the Writer created it
 	buffers
-	entries uint32 // in the index block under construction
-	written int64  // offset up to which the file has been written
-	synced  int64  // offset up to which the file is known to be fsynced
-	gentle  bool
+	entries uint32    // in the index block under construction
+	written int64     // offset up to which the file has been written
+	synced  int64     // offset up to which the file is known to be fsynced
+	pace    *vfs.Pace // may be nil
 	err     error
 }
 
@@ -213,20 +210,19 @@ func (w *Writer) writePiece(b []byte) {
 	}
 	w.written += int64(len(b))
 	if w.written-w.synced >= syncStep {
-		began := time.Now()
 		w.sync()
-		if took := time.Since(began); w.gentle && took > time.Millisecond {
-			time.Sleep(min(took, maxPause))
-		}
 	}
+	w.pace.Step()
 }
 
-// Gentle makes the Writer sleep after each intermediate fsync for as long as the fsync took, up to
-// 100 ms, to leave disk bandwidth for the Raft log. It returns w.
-func (w *Writer) Gentle() *Writer {
-	w.gentle = true
+// Paced makes each write before Finish a step of p. It returns w.
+func (w *Writer) Paced(p *vfs.Pace) *Writer {
+	w.pace = p
 	return w
 }
+
+// Gentle is Paced with a Pace that is never behind.
+func (w *Writer) Gentle() *Writer { return w.Paced(vfs.NewPace(func() bool { return false })) }
 
 func (w *Writer) sync() {
 	if w.err != nil {
@@ -256,6 +252,7 @@ func (w *Writer) Length() int64 { return w.file.Length }
 // Finish writes the last index block, syncs and closes the file, and returns its description. The
 // caller must set Valid and Live. If a write or the fsync fails, Finish calls Abandon.
 func (w *Writer) Finish() (File, error) {
+	w.pace = nil // Writers that share it may finish concurrently
 	w.closeBlock()
 	w.flush()
 	w.sync()

@@ -3,9 +3,9 @@ package msgstore
 import (
 	"cmp"
 	"errors"
-	"runtime"
 
 	"github.com/warrenmq/warren/fsm/store"
+	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 // A body that a snapshot would copy into the files of several queues goes to a body file instead:
@@ -35,7 +35,7 @@ func (f *Files) bodiesToCopy(jobs []*writeJob, yield func(queue uint64, c *chunk
 				continue
 			}
 			if n > 0 {
-				runtime.Gosched()
+				f.pace.Step()
 			}
 			var which slotSet
 			slots, kept := cache.slots(c), c.occupied()
@@ -79,7 +79,7 @@ func (f *Files) writeBodyFiles(jobs []*writeJob) error {
 	if l.shared = f.findSharedBodies(jobs); len(l.shared) == 0 {
 		return nil
 	}
-	w := bodyWriter{segments: l, roll: f.rollSize()}
+	w := bodyWriter{segments: l, roll: f.rollSize(), pace: f.pace}
 	err := f.bodiesToCopy(jobs, func(queue uint64, c *chunk, slots []slot, which slotSet) error {
 		var missing slotSet
 		for i := which.from(0); i >= 0; i = which.from(i + 1) {
@@ -95,6 +95,7 @@ func (f *Files) writeBodyFiles(jobs []*writeJob) error {
 type bodyWriter struct {
 	segments *linkedSegments
 	roll     int64
+	pace     *vfs.Pace
 	file     *store.Writer // nil between two files
 }
 
@@ -110,7 +111,7 @@ func (w *bodyWriter) write(_ *slot, r store.Record, err error) error {
 		if w.file, err = l.dir.Create(store.Segments, l.last); err != nil {
 			return err
 		}
-		w.file.Gentle()
+		w.file.Paced(w.pace)
 	}
 	l.shared[r.Hash] = sharedBody{r.ID, w.file.AppendBody(r.Body)}
 	if w.file.Length() >= w.roll {

@@ -106,7 +106,7 @@ func (f *Files) copyLive(j *copyJob, updates *queueUpdates) error {
 	if err != nil {
 		return err
 	}
-	if err := f.copyRecords(j, w.Gentle()); err != nil {
+	if err := f.copyRecords(j, w.Paced(f.pace)); err != nil {
 		w.Abandon()
 		return err
 	}

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/fsm/store"
+	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 // Defaults and limits of message files.
@@ -59,6 +59,7 @@ type Files struct {
 	shared     map[uint32]int64 // sizes of the finished shared files, by number
 	nextShared uint32           // number of the next shared file
 	segments   linkedSegments
+	pace       *vfs.Pace // of the snapshot that is being written; may be nil
 }
 
 // queueFiles tracks the message files of one queue.
@@ -129,6 +130,10 @@ func (f *Files) write(s *Snapshot, updates *queueUpdates) (*store.Manifest, erro
 	defer f.mu.Unlock()
 	f.compactionPending.Store(false)
 	space, lowSpace := f.space()
+	if s.Urgent != nil && !lowSpace {
+		f.pace = vfs.NewPace(s.Urgent)
+		defer func() { f.pace = nil }()
+	}
 	if err := f.segments.begin(s.Views, space, lowSpace); err != nil {
 		return nil, err
 	}
@@ -261,7 +266,7 @@ func (f *Files) appendQueue(j *writeJob) error {
 	if !j.vacates && j.view.unwritten() == 0 {
 		return nil
 	}
-	runtime.Gosched()
+	f.pace.Step()
 	roll, rolled := f.rollSize(), false
 	return f.writeRecords(j, func() (*store.Writer, error) {
 		if w := j.writer; w != nil && w.Length() >= roll {
@@ -275,7 +280,7 @@ func (f *Files) appendQueue(j *writeJob) error {
 			if err != nil {
 				return nil, err
 			}
-			j.writer = w.Gentle()
+			j.writer = w.Paced(f.pace)
 		}
 		return j.writer, nil
 	})

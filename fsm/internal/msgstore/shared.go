@@ -3,7 +3,6 @@ package msgstore
 import (
 	"errors"
 	"maps"
-	"runtime"
 	"slices"
 	"syscall"
 
@@ -73,7 +72,7 @@ func writeSections[J any](f *Files, jobs []*J, write func(*J, *store.Writer) err
 		if err != nil {
 			return err
 		}
-		w.Gentle()
+		w.Paced(f.pace)
 		n, roll := 0, min(f.rollSize(), sharedRollBytes)
 		for n == 0 || n < len(jobs) && w.Length() < roll {
 			if err := write(jobs[n], w); err != nil {
@@ -82,7 +81,7 @@ func writeSections[J any](f *Files, jobs []*J, write func(*J, *store.Writer) err
 			}
 			n++
 			if n%sectionsPerYield == 0 {
-				runtime.Gosched()
+				f.pace.Step()
 			}
 		}
 		if err := f.finishShared(w); err != nil {

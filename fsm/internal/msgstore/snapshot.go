@@ -44,6 +44,8 @@ type Snapshot struct {
 	// it is nil, Persist neither evicts the contents written by earlier snapshots nor moves the
 	// index to disk.
 	Memory func() (used, budget uint64)
+	// Urgent reports whether Persist must not pause; see vfs.Pace. If it is nil, Persist never does.
+	Urgent func() bool
 }
 
 // Persist writes the snapshot. For a FileSink it first writes unwritten messages to their message

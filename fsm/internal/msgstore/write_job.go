@@ -2,7 +2,6 @@ package msgstore
 
 import (
 	"errors"
-	"runtime"
 
 	"github.com/warrenmq/warren/fsm/store"
 )
@@ -21,10 +20,6 @@ type writeJob struct {
 
 // writeRecords writes the queue's unwritten messages, and again those whose bodies must leave a
 // linked segment. It calls writer before each record.
-//
-// Like the other long loops of a snapshot, it yields the CPU between chunks. The Go runtime
-// preempts a goroutine only after 10 to 20 ms, which would delay the state machine by that much on
-// a machine with few CPUs.
 func (f *Files) writeRecords(j *writeJob, writer func() (*store.Writer, error)) error {
 	j.locations = make([]location, 0, j.view.unwritten()) // growing a huge slice cannot be preempted
 	write := func(s *slot, r store.Record) error {
@@ -42,7 +37,7 @@ func (f *Files) writeRecords(j *writeJob, writer func() (*store.Writer, error)) 
 			continue
 		}
 		if n > 0 {
-			runtime.Gosched()
+			f.pace.Step()
 		}
 		if err := f.writeChunk(j.view.number, c, rewrite, write); err != nil {
 			return err

@@ -6,5 +6,6 @@
 //
 // OS is the real file system and Mem is an in-memory one for tests. The other implementations wrap
 // an FS: Reserve sets space aside for a full disk, Watch detects hung calls, and Faulty and Hook
-// inject faults. Only Watch starts a goroutine. The package imports no other Warren package.
+// inject faults. Pace slows background work down. Only Watch starts a goroutine. The package imports
+// no other Warren package.
 package vfs

@@ -7,8 +7,9 @@
 // goroutine frees these files in small steps. It truncates a file only if nothing else can reach it,
 // now or after a power failure (rule 36). Otherwise it unlinks the file whole, and pauses for longer.
 //
-// The pace is at least that of the node's writes, so disk usage does not grow while files wait.
-// Nothing waits while space is low, or across a restart.
+// The steps follow the rule of [vfs.Pause]. Freeing keeps up with the node's writes, so disk usage
+// grows by at most about maxLag while files wait. Nothing waits while space is low, or across a
+// restart.
 //
 // No lock is held during I/O.
 package removal

@@ -1,6 +1,7 @@
 package removal
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -61,10 +62,17 @@ func New(base vfs.FS, o Options) *FS {
 	return f
 }
 
-// Close stops freeing files, and leaves the waiting ones to the next New.
-func (f *FS) Close() {
+// Close deletes the waiting files at full speed. If ctx ends first, the next New deletes the rest.
+func (f *FS) Close(ctx context.Context) {
 	close(f.stop)
 	<-f.done
+	for ctx.Err() == nil {
+		next, ok := f.take()
+		if !ok {
+			return
+		}
+		f.report(f.base.Remove(next.name))
+	}
 }
 
 // Waiting returns the bytes that are removed but not yet freed.

@@ -67,7 +67,7 @@ func TestReachableFileIsNotTruncated(t *testing.T) {
 					truncated.CompareAndSwap(false, op == vfs.OpTruncate)
 					return call(size)
 				}), removal.Options{Dir: data + "/removed", Logger: slog.Default()})
-				defer files.Close()
+				defer files.Close(t.Context())
 				succeed(t, files.RemoveAll(data+"/old"))
 				time.Sleep(time.Second)
 				if got, want := truncated.Load(), check == nil; got != want {

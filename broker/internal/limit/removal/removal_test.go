@@ -2,6 +2,7 @@ package removal_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -87,7 +88,7 @@ func newDisk(t *testing.T) *disk {
 		return call(size)
 	})
 	d.FS = removal.New(base, removal.Options{Dir: removed, Space: &d.space, MinFree: minFree, Logger: slog.Default()})
-	t.Cleanup(d.Close)
+	t.Cleanup(func() { d.Close(t.Context()) })
 	return d
 }
 
@@ -161,14 +162,16 @@ func TestSpaceIsFreedInSteps(t *testing.T) {
 func TestFreeingKeepsUpWithWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDisk(t)
-		for i := range 100 { // 1,000 MiB/s
-			name := fmt.Sprint("data/", i)
-			create(t, d, name, 2*mib)
-			succeed(t, d.Remove(name))
-			time.Sleep(2 * time.Millisecond)
-			if got := d.Waiting(); got > 16*mib {
-				t.Fatalf("%d MiB wait after %d files", got/mib, i+1)
-			}
+		d.removeFiles(t, 4, 16*mib)
+		log, err := vfs.Create(d, "data/log")
+		succeed(t, err)
+		synctest.Wait()
+		for data, i := contents(mib), 0; i < 320; i++ {
+			_, err := log.WriteAt(data, 0)
+			succeed(t, err, log.Sync())
+		}
+		if took, _ := d.watch(); took > 20*time.Millisecond {
+			t.Errorf("the waiting files took %v, although 320 MiB were written meanwhile", took)
 		}
 	})
 }
@@ -256,7 +259,7 @@ func TestFaultAtEveryCall(t *testing.T) {
 		if got := files.Waiting(); got != 0 {
 			t.Errorf("%d bytes still wait", got)
 		}
-		files.Close()
+		files.Close(t.Context())
 		d.Cut()
 
 		for _, name := range names {
@@ -264,7 +267,7 @@ func TestFaultAtEveryCall(t *testing.T) {
 				wantWhole(t, f, size)
 			}
 		}
-		removal.New(d.Mem, options).Close()
+		removal.New(d.Mem, options).Close(t.Context())
 		wantNoWaitingFiles(t, d.Mem)
 	}
 	clean := vfstest.NewDisk(nil)
@@ -291,17 +294,23 @@ func TestFaultAtEveryCall(t *testing.T) {
 }
 
 func TestRestartFreesTheWaitingFiles(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		mem, options := vfs.NewMem(), removal.Options{Dir: removed, Logger: slog.Default()}
-		files := removal.New(mem, options)
-		create(t, mem, "data/old/a", 8*mib)
-		create(t, mem, "data/old/b", 8*mib)
-		succeed(t, files.RemoveAll("data/old"))
-		files.Close()
-		if names, _ := mem.ReadDir(removed); len(names) == 0 {
-			t.Fatal("no file waits after Close")
-		}
-		removal.New(mem, options).Close()
-		wantNoWaitingFiles(t, mem)
-	})
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for name, ctx := range map[string]context.Context{"graceful stop": t.Context(), "no time to stop": ended} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mem, options := vfs.NewMem(), removal.Options{Dir: removed, Logger: slog.Default()}
+				files := removal.New(mem, options)
+				create(t, mem, "data/old/a", 8*mib)
+				create(t, mem, "data/old/b", 8*mib)
+				succeed(t, files.RemoveAll("data/old"))
+				files.Close(ctx)
+				if names, _ := mem.ReadDir(removed); (len(names) > 0) != (ctx == ended) {
+					t.Errorf("the files %v wait after Close", names)
+				}
+				removal.New(mem, options).Close(ended)
+				wantNoWaitingFiles(t, mem)
+			})
+		})
+	}
 }
