@@ -221,7 +221,7 @@ func (w *Writer) Paced(p *vfs.Pace) *Writer {
 	return w
 }
 
-// Gentle is Paced with a Pace that is never behind.
+// Gentle is Paced with a Pace that is never behind. It remains for released callers.
 func (w *Writer) Gentle() *Writer { return w.Paced(vfs.NewPace(func() bool { return false })) }
 
 func (w *Writer) sync() {

@@ -42,20 +42,24 @@ func (c *changedDirs) crowded() bool {
 	return len(c.running) > maxChangedDirs
 }
 
-// sync makes every change durable that took effect before the call.
+// sync makes every change durable that took effect before the call. After an error, the
+// directories that it has not synced stay listed.
 func (c *changedDirs) sync(files vfs.FS) error {
 	c.mu.Lock()
 	dirs := slices.Sorted(maps.Keys(c.running))
 	maps.DeleteFunc(c.running, func(_ string, changes int) bool { return changes == 0 })
 	c.mu.Unlock()
 	synced := map[string]bool{}
-	for _, dir := range dirs {
+	for i, dir := range dirs {
 		for !synced[dir] {
 			synced[dir] = true
 			err := files.SyncDir(dir)
 			if errors.Is(err, fs.ErrNotExist) {
 				dir = path.Dir(dir) // the directory's own removal must be durable instead
 			} else if err != nil {
+				for _, unsynced := range dirs[i:] {
+					c.add(unsynced, 0)
+				}
 				return err
 			}
 		}

@@ -18,7 +18,7 @@ const minSize = 32 << 10
 
 // Options configures an FS.
 type Options struct {
-	Dir     string     // holds the waiting files, and nothing else; created when needed
+	Dir     string     // holds the waiting files, whose names are numbers; created when needed
 	Space   vfs.Spacer // nil if the free space is unknown
 	MinFree uint64     // free bytes below which files are freed at full speed
 	Logger  *slog.Logger
@@ -57,7 +57,13 @@ func New(base vfs.FS, o Options) *FS {
 	f := &FS{base: base, opt: o, unsynced: map[string]bool{},
 		wake: make(chan struct{}, 1), stop: make(chan struct{}), done: make(chan struct{})}
 	f.FS = vfs.Hook(base, f.observe)
-	f.report(base.RemoveAll(o.Dir))
+	left, err := base.ReadDir(o.Dir)
+	f.report(err)
+	for _, name := range left {
+		if _, err := strconv.ParseUint(name, 10, 64); err == nil {
+			f.report(base.Remove(path.Join(o.Dir, name)))
+		}
+	}
 	go f.run()
 	return f
 }
@@ -112,23 +118,24 @@ func (f *FS) setUnsynced(name string, unsynced bool) (was bool) {
 
 // Rename renames a file or a directory.
 func (f *FS) Rename(oldName, newName string) error {
-	defer f.beginChange(oldName)()
-	defer f.beginChange(newName)()
+	endOld, endNew := f.beginChange(oldName), f.beginChange(newName)
+	defer endOld()
+	defer endNew()
 	f.setUnsynced(oldName, false)
 	return f.base.Rename(oldName, newName)
 }
 
 // Remove removes a file or an empty directory.
 func (f *FS) Remove(name string) error {
+	end := f.beginChange(name)
+	defer end()
 	// A temporary file is usually still in the page cache. A step's fsync would write it to the disk.
 	temporary := f.setUnsynced(name, false)
 	info, err := f.base.Stat(name)
-	if err != nil || !info.Mode().IsRegular() || info.Size() < minSize {
+	if err != nil || temporary || !info.Mode().IsRegular() || info.Size() < minSize {
 		return f.base.Remove(name)
 	}
-	end := f.beginChange(name)
-	defer end()
-	if links, _ := vfs.Links(info); links != 1 || temporary || f.spaceIsLow() {
+	if links, _ := vfs.Links(info); links != 1 || f.spaceIsLow() {
 		return f.base.Remove(name)
 	}
 	moved := file{path.Join(f.opt.Dir, strconv.FormatUint(f.names.Add(1), 10)), info.Size()}
@@ -155,6 +162,8 @@ func (f *FS) RemoveAll(name string) error {
 			_ = f.RemoveAll(path.Join(name, child)) // the call below reports what remains
 		}
 	}
+	end := f.beginChange(name)
+	defer end()
 	return f.base.RemoveAll(name)
 }
 

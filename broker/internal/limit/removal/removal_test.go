@@ -314,3 +314,43 @@ func TestRestartFreesTheWaitingFiles(t *testing.T) {
 		})
 	}
 }
+
+func TestStartKeepsFilesThatItDidNotName(t *testing.T) {
+	mem := vfs.NewMem()
+	create(t, mem, removed+"/notes.txt", 8)
+	removal.New(mem, removal.Options{Dir: removed, Logger: slog.Default()}).Close(t.Context())
+	if _, err := mem.Stat(removed + "/notes.txt"); err != nil {
+		t.Error(err)
+	}
+}
+
+// Only a failed fsync may have lost a directory's changes.
+func TestTruncationAfterADirectoryCouldNotBeSynced(t *testing.T) {
+	for op, resumes := range map[string]bool{"open": true, "sync": false} {
+		t.Run(op, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mem := vfs.NewMem()
+				var failed, truncated atomic.Bool
+				files := removal.New(vfs.Hook(mem, func(o vfs.Op, name string, size int, call func(int) error) error {
+					if o == vfs.OpSyncDir && name == "data/first" && !failed.Swap(true) {
+						return &fs.PathError{Op: op, Path: name, Err: errors.New("injected")}
+					}
+					truncated.CompareAndSwap(false, o == vfs.OpTruncate)
+					return call(size)
+				}), removal.Options{Dir: removed, Logger: slog.New(slog.DiscardHandler)})
+				defer files.Close(t.Context())
+				for _, name := range []string{"data/first/file", "data/second/file"} {
+					create(t, mem, name, 4*mib)
+					succeed(t, files.Remove(name))
+					time.Sleep(time.Second)
+				}
+				if got := truncated.Load(); got != resumes {
+					t.Errorf("truncated = %v, want %v", got, resumes)
+				}
+				if _, err := mem.Clone().Stat("data/first/file"); resumes && err == nil {
+					t.Error("the first removal is still not durable")
+				}
+			})
+		})
+	}
+}

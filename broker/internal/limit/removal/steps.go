@@ -1,6 +1,9 @@
 package removal
 
 import (
+	"errors"
+	"io/fs"
+	"log/slog"
 	"os"
 	"time"
 
@@ -10,7 +13,7 @@ import (
 // run frees the waiting files until Close is called.
 func (f *FS) run() {
 	defer close(f.done)
-	s := stepper{files: f.base, dir: f.opt.Dir, dirs: &f.dirs, next: f.take, report: f.report}
+	s := stepper{files: f.base, dir: f.opt.Dir, dirs: &f.dirs, next: f.take, report: f.report, log: f.opt.Logger}
 	defer s.release()
 	for {
 		select {
@@ -56,6 +59,7 @@ type stepper struct {
 	dirs   *changedDirs
 	next   func() (file, bool)
 	report func(error)
+	log    *slog.Logger
 
 	open vfs.File // the nameless file that is being truncated; may be nil
 	left int64    // its size
@@ -117,8 +121,13 @@ func isNameless(f vfs.File) bool {
 
 // syncDirs reports whether all removals so far are durable.
 func (s *stepper) syncDirs() bool {
-	if s.dirs.sync(s.files) != nil {
+	err := s.dirs.sync(s.files)
+	if failed, ok := errors.AsType[*fs.PathError](err); ok && failed.Op == "open" {
+		return false // usually for lack of file descriptors; the next call tries again
+	}
+	if err != nil && !s.unsure {
 		s.unsure = true
+		s.log.Warn("failed to sync a directory; until a restart, freeing disk space may delay confirms", "error", err)
 	}
 	return !s.unsure
 }

@@ -69,7 +69,7 @@ func (o *Options) checkDay() error {
 	case !local:
 		return errors.New("this workload stops a node, so it requires a local cluster (--local 3)")
 	case o.Day.BacklogBytes < bulkSize:
-		return errors.New("the backlog of a day must be at least 64 KiB")
+		return errors.New("--backlog-bytes must be at least 64 KiB")
 	}
 	return nil
 }
