@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
 	"runtime"
 	"strconv"
 	"sync"
@@ -74,6 +75,7 @@ func isFree(address string) bool {
 	// A child that is forked now would keep the port until it executes its program. On other systems,
 	// Listen may take this lock itself.
 	if runtime.GOOS == "linux" {
+		finishForkProbe()
 		syscall.ForkLock.RLock()
 		defer syscall.ForkLock.RUnlock()
 	}
@@ -88,5 +90,13 @@ func isFree(address string) bool {
 	}
 	return p.Close() == nil
 }
+
+// finishForkProbe completes the one fork that Go makes without syscall.ForkLock: the first use of a
+// process forks a child to find out whether the kernel supports pidfds.
+var finishForkProbe = sync.OnceFunc(func() {
+	if self, err := os.FindProcess(os.Getpid()); err == nil {
+		_ = self.Release()
+	}
+})
 
 func localAddress(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
