@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -282,8 +283,8 @@ func (s *state) applyDeleteCorrupt(c *DeleteCorrupt) (r Result) {
 				r.Routed++
 			}
 			s.steps.one(MessageDeleted, "its stored copy is corrupt", q, at, false)
-			if !q.messages.Remove(at) {
-				q.messages.RemoveDying(at)
+			if !s.remove(q, at, removal.Corrupt) {
+				s.removeDying(q, at, removal.Corrupt)
 			}
 			r.Messages++
 		}

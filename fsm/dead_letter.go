@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/death"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 )
 
@@ -18,7 +19,7 @@ func (s *state) kill(q *queue, sequence uint64, reason Reason) {
 		s.steps.killing(q, sequence, reason)
 	}
 	if !q.deadLetters(reason) {
-		q.messages.Remove(sequence)
+		s.remove(q, sequence, reason.removal())
 		return
 	}
 	q.messages.MarkDying(sequence, uint8(reason))
@@ -82,7 +83,9 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	if e != nil {
 		routed = s.storeDeadLetter(q, e, d, queues, body, retained)
 	}
+	why := removal.Forwarded
 	if routed == 0 {
+		why = removal.DeadLetterUnroutable
 		s.counters.deadUnrouted++
 	} else {
 		s.counters.deadLettered++
@@ -91,7 +94,7 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 		}
 	}
 	s.entry.position++
-	q.messages.RemoveDying(c.Sequence)
+	s.removeDying(q, c.Sequence, why)
 	s.finishDying(q)
 	return Result{Routed: uint32(routed)}
 }
@@ -101,7 +104,7 @@ func (s *state) finishDying(q *queue) {
 	if q.messages.DyingLen() == 0 {
 		delete(s.dying, q.number)
 		if q.draining {
-			s.removeQueue(q)
+			s.removeQueue(q, removal.Deleted)
 		}
 	}
 }
@@ -298,6 +301,11 @@ const (
 
 func (r Reason) String() string {
 	return [...]string{death.Rejected, "expired", "maxlen", death.DeliveryLimit}[r]
+}
+
+// removal returns the reason for which a queue without a dead-letter exchange removes the message.
+func (r Reason) removal() removal.Reason {
+	return [...]removal.Reason{removal.Rejected, removal.Expired, removal.MaxLength, removal.DeliveryLimit}[r]
 }
 
 // DeathHandling is what a queue does with a message that is rejected, expires or exceeds a limit.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 )
 
@@ -14,6 +15,7 @@ func (s *state) checkDuplicate(w *dedup.Window, q *queue, properties []byte) boo
 		return false
 	}
 	s.counters.deduplicated++
+	s.countRemoved(q, 1, removal.Duplicate)
 	s.dedup.CountDuplicate(w)
 	s.steps.outcome(MessageDuplicate, "an earlier message had the same deduplication header", q)
 	return true
@@ -43,6 +45,7 @@ func (s *state) filterDuplicates(queues []*queue, properties []byte, body uint64
 func (s *state) recordRouted(properties []byte, accepted bool) {
 	for _, e := range s.router.duplicate {
 		s.counters.deduplicated++
+		s.countRemoved(nil, 1, removal.Duplicate)
 		s.dedup.CountDuplicate(e.window)
 	}
 	if accepted {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
 
 // A PublishOrDefer stores the copies for a full queue, the target, in a deferral queue. That is a delay
@@ -144,9 +145,9 @@ func (s *state) releaseDeferred(q *queue, c *Release) Result {
 	}
 	s.entry.capacityChecked = false
 	s.counters.released++
-	s.removeDelayed(q, c.Sequence)
+	s.removeDelayed(q, c.Sequence, removal.Forwarded)
 	if q.messages.Len() == 0 {
-		s.deleteQueue(q)
+		s.deleteQueue(q, removal.Deleted)
 	}
 	return Result{Messages: 1, Routed: 1}
 }

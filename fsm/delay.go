@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/deliverat"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
 )
@@ -93,7 +94,7 @@ func (s *state) delayRouted(p *Publish, body []byte) (q *queue) {
 		s.appendDelayed(q, p, body, s.router.delay, s.router.deliverAt)
 		if replaced, identified := s.claimDelayID(e.delayScope()); identified {
 			s.identifyLast(e.delayScope(), q, s.router.id, s.router.origin)
-			s.discardCopies(replaced, replacedReason)
+			s.discardCopies(replaced, removal.Replaced)
 		}
 		if q == e.vhost.delayed {
 			s.countDelayed(e.vhost, e.name, 1)
@@ -172,7 +173,7 @@ func (s *state) applyRelease(c *Release) Result {
 		return s.releaseDeferred(q, c)
 	}
 	if s.outlivedExchange(q, p.Exchange) {
-		s.removeDelayed(q, c.Sequence)
+		s.removeDelayed(q, c.Sequence, removal.ExchangeDeleted)
 		s.counters.delayedDiscarded++
 		return Result{Messages: 1}
 	}
@@ -195,8 +196,11 @@ func (s *state) applyRelease(c *Release) Result {
 	if e != nil {
 		s.countRoute(len(queues))
 	}
-	routed := uint32(len(queues))
+	routed, why := uint32(len(queues)), removal.Forwarded
 	if routed == 0 {
+		if len(s.router.duplicate) == 0 || e == nil { // otherwise recordRouted counts it
+			why = removal.DelayedUnroutable
+		}
 		s.counters.releasedUnrouted++
 	}
 	if s.dedup.Len() > 0 && e != nil {
@@ -223,7 +227,7 @@ func (s *state) applyRelease(c *Release) Result {
 	}
 	s.entry.position++
 	s.counters.released++
-	s.removeDelayed(q, c.Sequence)
+	s.removeDelayed(q, c.Sequence, why)
 	if q == q.vhost.delayed && q.vhost.delayedByExchange[p.Exchange] > 0 {
 		s.countDelayed(q.vhost, p.Exchange, -1)
 	}
@@ -243,12 +247,12 @@ func (s *state) delayAgain(q *queue, c *Release, body []byte, ms int64, deliverA
 	if q.scheduleKey != nil && q.messages.Deliveries(c.Sequence) > 0 {
 		to.messages.CountDelivery(to.messages.Last(), false)
 	}
-	s.removeDelayed(q, c.Sequence)
+	s.removeDelayed(q, c.Sequence, removal.Forwarded)
 	return Result{Messages: 1}
 }
 
-func (s *state) removeDelayed(q *queue, sequence uint64) {
-	q.messages.Remove(sequence)
+func (s *state) removeDelayed(q *queue, sequence uint64, why removal.Reason) {
+	s.remove(q, sequence, why)
 	s.pruneDelayed(q)
 }
 
@@ -257,6 +261,6 @@ func (s *state) pruneDelayed(q *queue) {
 	q.messages.PruneSchedule()
 	s.touch(q)
 	if q.scheduleKey != nil && q.messages.Len() == 0 {
-		s.deleteQueue(q)
+		s.deleteQueue(q, removal.Deleted)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
 	"github.com/warrenmq/warren/fsm/store"
 )
@@ -37,11 +38,9 @@ func (s *state) cancelDelayed(e *exchange, p *Publish) uint32 {
 	for _, at := range copies {
 		s.steps.outcome(MessageDeleted, "it cancels a delayed message", s.queues[at.Queue])
 	}
-	s.discardCopies(copies, "a publish with x-delay-cancel cancelled it")
+	s.discardCopies(copies, removal.Cancelled)
 	return uint32(len(copies))
 }
-
-const replacedReason = "a message with the same x-delay-id replaced it"
 
 // claimDelayID reports whether the message that was just routed gets its ID in a scope, and returns the
 // copies that it then replaces.
@@ -63,11 +62,15 @@ func (s *state) watchDelayID(q *queue, sequence uint64) {
 	q.messages.Watch(sequence, func(removed uint64) { s.delayIDs.Remove(delayid.Place{Queue: q.number, Sequence: removed}) })
 }
 
-func (s *state) discardCopies(copies []delayid.Place, reason string) {
+func (s *state) discardCopies(copies []delayid.Place, why removal.Reason) {
+	reason := "a message with the same x-delay-id replaced it"
+	if why == removal.Cancelled {
+		reason = "a publish with x-delay-cancel cancelled it"
+	}
 	for _, at := range copies {
 		q := s.queues[at.Queue]
 		s.steps.one(MessageDeleted, reason, q, at.Sequence, false)
-		s.removeDelayed(q, at.Sequence)
+		s.removeDelayed(q, at.Sequence, why)
 		s.counters.delayedDiscarded++
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/heap"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
 
 // A delay queue has no name, so clients cannot refer to it. It is created for an exchange's first
@@ -125,18 +126,18 @@ func (s *state) forgetDelayQueue(q *queue) {
 }
 
 // discardDelayed discards the delayed messages of an exchange that is being deleted.
-func (s *state) discardDelayed(e *exchange) {
+func (s *state) discardDelayed(e *exchange, why removal.Reason) {
 	v := e.vhost
 	if q := v.delayQueues[e]; q != nil {
 		delete(v.delayQueues, e)
-		s.deleteQueue(q)
+		s.deleteQueue(q, why)
 	}
 	// Apply cannot tell which messages of the shared queue belong to e without reading files. They
 	// stop being counted, and are discarded when they are due or when no others are left.
 	if n := v.delayedByExchange[e.name]; n > 0 && s.featureLevel >= feature.ExchangeDelays {
 		s.countDelayed(v, e.name, -int(n))
 		if len(v.delayedByExchange) == 0 && v.delayed != nil {
-			s.deleteQueue(v.delayed)
+			s.deleteQueue(v.delayed, why)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"container/list"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
 
 // dropScanFactor bounds the work of a DropTransient command, which examines at most Limit ×
@@ -104,7 +105,7 @@ func (d *dropIndex) exclusiveBefore(term uint64) (lowest *orderedList, count int
 func (s *state) applyDropExclusive(c *DropExclusive, term uint64) Result {
 	queues, remain := s.drop.exclusiveBefore(term)
 	for limit := c.Limit; limit > 0 && remain > 0; limit-- {
-		s.deleteQueue(queues.Front().Value.(*queue))
+		s.deleteQueue(queues.Front().Value.(*queue), removal.SessionEnded)
 		remain--
 		if queues.Len() == 0 {
 			queues, remain = s.drop.exclusiveBefore(term)
@@ -119,7 +120,7 @@ func (s *state) applyDropExclusive(c *DropExclusive, term uint64) Result {
 func (s *state) applyDropTransient(c *DropTransient) Result {
 	limit := int(c.Limit)
 	for ; limit > 0 && s.drop.queues.Len() > 0; limit-- {
-		s.deleteQueue(s.drop.queues.Front().Value.(*queue))
+		s.deleteQueue(s.drop.queues.Front().Value.(*queue), removal.Transient)
 	}
 	for ; limit > 0 && s.drop.exchanges.Len() > 0; limit-- {
 		s.deleteExchange(s.drop.exchanges.Front().Value.(*exchange))
@@ -161,7 +162,7 @@ func (s *state) dropTransientMessages(limit int) bool {
 			s.cursor.sequence = at + 1
 			if q.messages.IsTransient(&cache, at) {
 				s.steps.one(MessageDeleted, "it is transient, and all nodes have restarted", q, at, false)
-				q.messages.Remove(at)
+				s.remove(q, at, removal.Transient)
 				s.counters.discarded++
 				s.touch(q)
 				limit--

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/hops"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
@@ -153,7 +154,7 @@ func (s *state) removeExchange(e *exchange) {
 		moved.row = e.row
 	}
 	s.dedup.Remove(e.window)
-	s.discardDelayed(e)
+	s.discardDelayed(e, removal.ExchangeDeleted)
 	s.sum -= e.hash
 	s.events.recordExchange(EventExchangeDeleted, e)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -27,16 +28,13 @@ func (s *state) applyExpire(c *Expire) Result {
 		return Result{}
 	}
 	s.touch(q)
-	var kill func(sequence uint64)
-	if q.deadLetters(Expired) {
-		kill = func(sequence uint64) { s.kill(q, sequence, Expired) }
-	}
-	n := q.messages.Expire(c.Runs, s.clock, kill)
 	if q.stream != nil {
+		n := s.removeExpired(q, c.Runs, removal.Retention)
 		s.trimmed += n
 		return Result{Messages: n}
 	}
-	if kill == nil {
+	n := s.removeExpired(q, c.Runs, removal.Expired)
+	if !q.deadLetters(Expired) {
 		s.countDeaths(q, Expired, n)
 		s.steps.removed(MessageExpired, s.steps.deathReason(q, Expired), q, c.Runs, n)
 	}

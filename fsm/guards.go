@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
 
 // hiddenQueues returns the queues that hold further messages for q, and are deleted with it, in no
@@ -88,7 +89,7 @@ func (s *state) purgePreviewed(c *Purge, p Preview) Result {
 	}
 	for _, part := range q.scheduled.sorted() {
 		if last := min(p.Last(part.number), part.messages.Last()); last > 0 {
-			r.Messages += s.applyDeleteMessages(&DeleteMessages{Queue: part.number, Runs: []Run{{From: 1, To: last}}}).Messages
+			r.Messages += s.deleteMessages(part, []Run{{From: 1, To: last}}, removal.Purged)
 		}
 	}
 	r.Routed = uint32(min(q.countNewer(p), math.MaxUint32))

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
 
 // maxBoots limits the number of recorded boot IDs. The oldest are dropped.
@@ -13,7 +14,7 @@ func (s *state) applyClientGone(c *ClientGone) Result {
 	s.deleteRecord(c.Session)
 	s.uploads.DropSession(c.Session)
 	for _, q := range sortedQueues(s.drop.owned[c.Session]) {
-		s.deleteQueue(q)
+		s.deleteQueue(q, removal.SessionEnded)
 	}
 	return Result{}
 }
@@ -112,7 +113,7 @@ func (s *state) applyConsumerPresence(c *ConsumerPresence) Result {
 	if s.suspendsAutoDelete(q) {
 		s.awaitNextConsumer(q)
 	} else if q.autoDelete && q.hadConsumer {
-		s.deleteQueue(q)
+		s.deleteQueue(q, removal.AutoDeleted)
 	}
 	return Result{}
 }
@@ -142,7 +143,7 @@ func (s *state) applyDeleteUnused(c *DeleteUnused) Result {
 		return Result{}
 	}
 	n := q.messages.Len()
-	s.deleteQueue(q)
+	s.deleteQueue(q, removal.AutoDeleted)
 	return Result{Messages: n}
 }
 

@@ -5,6 +5,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
 
 func (s *state) applyMove(c *Move) Result {
@@ -59,7 +60,7 @@ func (s *state) move(q *queue, m *Moved, limits *moveLimits) Result {
 		}
 		s.countPassage(len(queues))
 	}
-	q.messages.Remove(m.Sequence)
+	s.remove(q, m.Sequence, removal.Forwarded)
 	s.steps.beginFrom(MessageMoved, "", q, m.Sequence, p, body)
 	defer s.steps.end(Result{})
 	routed := len(queues)
@@ -165,14 +166,19 @@ func (s *state) applyDeleteMessages(c *DeleteMessages) Result {
 	if q.stream != nil {
 		return notForStreams(q)
 	}
+	return Result{Messages: s.deleteMessages(q, c.Runs, removal.Erased)}
+}
+
+// deleteMessages removes the unclaimed messages in the ascending runs, and returns their number.
+func (s *state) deleteMessages(q *queue, runs []Run, why removal.Reason) uint64 {
 	s.touch(q)
-	n := q.messages.RemoveRuns(q.messages.WithoutClaimed(c.Runs))
-	s.steps.removed(MessageDeleted, "it was selected for deletion", q, c.Runs, n)
+	n := s.removeRuns(q, q.messages.WithoutClaimed(runs), why)
+	s.steps.removed(MessageDeleted, "it was selected for deletion", q, runs, n)
 	if q.isDelayQueue() && s.featureLevel >= feature.WorkQueues {
 		s.pruneDelayed(q)
 		s.counters.delayedDiscarded += n
 	} else {
 		s.counters.discarded += n
 	}
-	return Result{Messages: n}
+	return n
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
@@ -60,9 +61,9 @@ func (s *state) sharedQueue(vhost uint64, filter string) *queue {
 }
 
 // unpair prepares the deletion of an MQTT queue. A parent gets a new second queue when a client connects.
-func (s *state) unpair(q *queue) {
+func (s *state) unpair(q *queue, why removal.Reason) {
 	if q.qos0 != nil {
-		s.deleteQueue(q.qos0)
+		s.deleteQueue(q.qos0, why)
 	} else if q.forQoS0 {
 		s.queues[q.mqtt.Parent].qos0 = nil
 		q.vhost.usage.qos0Queues--

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/scale"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/command"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
@@ -203,7 +204,7 @@ func (s *state) endMQTTSession(vhost uint64, client string, ifDue bool) (refusal
 	case !ifDue || s.hasPassed(m.Ends()):
 		s.mqttSessions.Remove(vhost, client)
 		if q := s.queues[m.Queue]; q != nil {
-			s.deleteQueue(q)
+			s.deleteQueue(q, removal.SessionEnded)
 		}
 		for _, x := range m.Subscriptions.Shared() {
 			s.leaveShared(m, x.Filter, 0)

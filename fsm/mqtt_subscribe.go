@@ -3,6 +3,7 @@ package fsm
 import (
 	"github.com/warrenmq/warren/fsm/internal/base/keyed"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
@@ -191,7 +192,7 @@ func (s *state) bindSubscription(m *mqttsession.Session, filter string) Result {
 	case m.Queue != 0:
 		return s.applyPutBinding(&binding)
 	case q != nil && !q.exclusive && q.messages.Len() == 0: // imported definitions have the queues, but no sessions
-		s.deleteQueue(q)
+		s.deleteQueue(q, removal.Deleted)
 	}
 	declared := s.applyPutQueue(&declaration)
 	if declared.Code != OK {
@@ -199,7 +200,7 @@ func (s *state) bindSubscription(m *mqttsession.Session, filter string) Result {
 	}
 	r := s.applyPutBinding(&binding)
 	if r.Code != OK && declared.Created {
-		s.deleteQueue(s.queues[declared.Queue])
+		s.deleteQueue(s.queues[declared.Queue], removal.Deleted)
 	} else if r.Code == OK {
 		q := s.queues[declared.Queue]
 		s.addQoS0Queue(q, filter, s.clock)

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
 
 // insertQueue adds q, including any messages it has, to the state and computes its derived fields.
@@ -144,40 +145,41 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 // deleteQueue removes a queue with its bindings and messages, normally in time proportional to the
 // bindings. If messages still await dead-lettering, the queue remains as a draining queue,
 // invisible to other commands, until the last of them is routed.
-func (s *state) deleteQueue(q *queue) {
+func (s *state) deleteQueue(q *queue, why removal.Reason) {
 	s.steps.emptying(q, nil, true)
-	s.unpair(q)
+	s.unpair(q, why)
 	if q.deferral != nil {
-		s.deleteQueue(q.deferral)
+		s.deleteQueue(q.deferral, why)
 	}
 	if q.isDelayQueue() {
 		s.forgetDelayQueue(q)
 		s.counters.delayedDiscarded += q.messages.Len()
 	} else {
 		delete(q.vhost.queues, q.name)
+		delete(q.vhost.discarding, q.number)
 		q.vhost.catalog.removeQueue(q)
 		s.noteFederated(q.policies, &q.vhost.catalog.federation)
 		s.churn.Deleted++
 		s.counters.discarded += q.messages.Len()
 	}
 	delete(s.queues, q.number)
-	s.discardScheduled(q)
+	s.discardScheduled(q, why)
 	s.drop.removeQueue(q)
 	s.deleteBindingsInto(q)
 	s.events.recordQueue(EventQueueDeleted, q)
 	s.entry.deleted = append(s.entry.deleted, q.number)
 	if q.messages.DyingLen() == 0 {
-		s.removeQueue(q)
+		s.removeQueue(q, why)
 		return
 	}
 	q.draining = true
-	q.messages.RemoveExcept(nil)
+	s.removeExcept(q, nil, why)
 	s.setRules(q)
 	s.touch(q)
 }
 
 // removeQueue releases the remaining state of a deleted queue.
-func (s *state) removeQueue(q *queue) {
+func (s *state) removeQueue(q *queue, why removal.Reason) {
 	q.gone = true
 	s.counters.deadUnrouted += q.messages.DyingLen()
 	delete(s.expiring, q.number)
@@ -196,7 +198,7 @@ func (s *state) removeQueue(q *queue) {
 	s.memory.Sub(q.memoryUsage)
 	q.vhost.usage.memory.Sub(q.memoryUsage)
 	s.chargeQueue(q, -1)
-	q.messages.Reset()
+	s.removeAll(q, why)
 }
 
 // deletion returns the command that deletes q unconditionally.
@@ -238,7 +240,7 @@ func (s *state) applyDeleteQueue(c *DeleteQueue) Result {
 			"and the delayed messages of its vhost may be due for it", c.Name, v.name)
 	}
 	scheduled := q.countScheduledNow()
-	s.deleteQueue(q)
+	s.deleteQueue(q, removal.Deleted)
 	return Result{Messages: ready + deferred + scheduled}
 }
 
@@ -253,10 +255,10 @@ func (s *state) applyPurge(c *Purge) Result {
 	s.touch(q)
 	kept := q.messages.WithClaimed(c.Held)
 	s.steps.emptying(q, kept, false)
-	n := q.messages.RemoveExcept(kept)
+	n := s.removeExcept(q, kept, removal.Purged)
 	s.counters.discarded += n
 	if last := len(c.Held) - 1; last < 0 || c.Held[last].To < math.MaxInt64 {
-		n += s.discardScheduled(q)
+		n += s.discardScheduled(q, removal.Purged)
 	}
 	return Result{Messages: n}
 }

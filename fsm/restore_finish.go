@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 )
 
@@ -67,7 +68,7 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	s.unclaimAll()
 	for _, q := range sortedQueues(s.queues) {
 		if q.exclusive {
-			s.deleteQueue(q)
+			s.deleteQueue(q, removal.SessionEnded)
 		}
 	}
 	for _, q := range s.queues {

@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/deliverat"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
 )
@@ -59,7 +60,7 @@ func (s *state) scheduleRouted(e *exchange, p *Publish, body []byte) (q *queue) 
 		s.counters.delayed++
 	}
 	s.copiedBytes += uint64(len(s.router.scheduled)-1) * c.Size()
-	s.discardCopies(replaced, replacedReason)
+	s.discardCopies(replaced, removal.Replaced)
 	return q
 }
 
@@ -163,7 +164,7 @@ func (s *state) applySchedule(c *Schedule) Result {
 	if q.messages.Deliveries(c.Sequence) > 0 || q.mayHaveDelivered(c.Sequence) {
 		to.messages.CountDelivery(to.messages.Last(), false)
 	}
-	q.messages.Remove(c.Sequence)
+	s.remove(q, c.Sequence, removal.Forwarded)
 	s.counters.moved++
 	s.touch(q)
 	return r
@@ -195,7 +196,7 @@ func (s *state) releaseScheduled(q *queue, c *Release, body []byte) Result {
 	s.awaitNextConsumer(target)
 	s.touch(target)
 	s.counters.released++
-	s.removeDelayed(q, c.Sequence)
+	s.removeDelayed(q, c.Sequence, removal.Forwarded)
 	return Result{Messages: 1, Routed: 1}
 }
 
@@ -221,7 +222,7 @@ func (s *state) moveScheduled(q *queue, m *Moved, limits *moveLimits) Result {
 	s.steps.beginFrom(MessageMoved, "", q, m.Sequence, p, s.uploads.Body(p))
 	defer s.steps.end(Result{})
 	s.appendDelayed(s.admittedQueueOf(to, p), p, s.uploads.Body(p), due-max(s.clock, 1), "")
-	s.removeDelayed(q, m.Sequence)
+	s.removeDelayed(q, m.Sequence, removal.Forwarded)
 	s.counters.routed++
 	s.counters.moved++
 	return Result{Routed: 1}
@@ -233,10 +234,10 @@ func refuseScheduled(q *queue) Result {
 }
 
 // discardScheduled removes the scheduled messages of q, and returns their number.
-func (s *state) discardScheduled(q *queue) (n uint64) {
+func (s *state) discardScheduled(q *queue, why removal.Reason) (n uint64) {
 	for _, part := range q.scheduled.sorted() {
 		n += part.messages.Len()
-		s.deleteQueue(part)
+		s.deleteQueue(part, why)
 	}
 	return n
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/tables/annotation"
 )
 
@@ -93,14 +94,14 @@ func (s *state) applySettle(c *Settle) Result {
 	var n uint64
 	switch c.Kind {
 	case Acknowledge:
-		n = q.messages.RemoveRuns(c.Runs)
+		n = s.removeRuns(q, c.Runs, removal.Acknowledged)
 		s.counters.acknowledged += n
 		s.steps.removed(MessageAcknowledged, "", q, c.Runs, n)
 	case Reject:
 		if q.rules.DeadLetter {
 			n = s.rejectRuns(q, c.Runs)
 		} else {
-			n = q.messages.RemoveRuns(c.Runs)
+			n = s.removeRuns(q, c.Runs, removal.Rejected)
 			s.countDeaths(q, Rejected, n)
 			s.steps.removed(MessageRejected, s.steps.deathReason(q, Rejected), q, c.Runs, n)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
 	"github.com/warrenmq/warren/fsm/internal/rules/hops"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 	"github.com/warrenmq/warren/fsm/internal/tables/hold"
@@ -51,6 +52,7 @@ type state struct {
 	delayedBytes    uint64               // total body size of the delayed messages
 	memory          msgstore.MemoryUsage // memory used by all queues
 	topology        footprint.Total      // of all vhosts
+	discards        removal.Counts       // since this state was loaded
 	churn           QueueChurn           // since this state was loaded
 	enqueuedBytes   uint64               // content bytes enqueued since this state was loaded
 	copiedBytes     uint64               // the part of enqueuedBytes that shares its memory with another copy
@@ -141,7 +143,8 @@ type vhost struct {
 
 	catalog catalog // derived
 
-	usage vhostUsage
+	usage      vhostUsage
+	discarding map[uint64]*queue // derived: the queues that have discards, by number
 
 	delayQueues map[*exchange]*queue // derived: the delay queue of each exchange that has one
 	delayOrder  delayOrder           // derived
@@ -205,14 +208,15 @@ type queue struct {
 
 	policies         *policy.Effective
 	rules            arguments.Rules
-	window           *dedup.Window // nil unless deduplication is on
-	qos0             *queue        // nil unless this MQTT queue has a second one
-	deferral         *queue        // nil unless copies wait for this queue
-	scheduled        *scheduleSet  // nil unless the queue has scheduled messages
-	target           *queue        // nil unless this is a deferral queue or a schedule queue
-	scheduleKey      *scheduleKey  // nil unless this is a schedule queue
-	forQoS0          bool          // this is the second queue of an MQTT queue; constant
-	alwaysPersistent bool          // the delivery mode is ignored, as on a quorum queue or a stream (rule 9)
+	window           *dedup.Window   // nil unless deduplication is on
+	qos0             *queue          // nil unless this MQTT queue has a second one
+	deferral         *queue          // nil unless copies wait for this queue
+	scheduled        *scheduleSet    // nil unless the queue has scheduled messages
+	target           *queue          // nil unless this is a deferral queue or a schedule queue
+	scheduleKey      *scheduleKey    // nil unless this is a schedule queue
+	forQoS0          bool            // this is the second queue of an MQTT queue; constant
+	alwaysPersistent bool            // the delivery mode is ignored, as on a quorum queue or a stream (rule 9)
+	discards         *removal.Counts // nil until the queue discards a message
 	into             bindingList
 	created          int64  // creation time in Unix ms; 0 if the queue was loaded from a snapshot
 	fixed            uint64 // cached hash of the queue's immutable fields

@@ -1,6 +1,9 @@
 package fsm
 
-import "github.com/warrenmq/warren/fsm/internal/msgstore"
+import (
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
+)
 
 // A stream is a queue whose messages stay when they are acknowledged. Only retention removes them,
 // oldest first. Clients see a message's sequence minus one as its offset.
@@ -49,7 +52,7 @@ func (s *state) retain(q *queue) {
 // their number.
 func (s *state) trimStream(q *queue, limit uint64) (removed uint64) {
 	if q.rules.RetainBytes >= 0 {
-		removed = q.messages.TrimTo(uint64(q.rules.RetainBytes), limit)
+		removed = s.removeOldest(q, limit, removal.Retention)
 		s.trimmed += removed
 	}
 	s.noteStreamSize(q)

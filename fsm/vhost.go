@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/rules/route"
 	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 )
@@ -29,8 +30,8 @@ func (s *state) insertVhost(number uint64, name string, limits resourceLimits) *
 	v := &vhost{number: number, name: name, limits: limits, exchanges: make(map[string]*exchange), queues: make(map[string]*queue),
 		bindings: make(map[bindingKey]*binding), delayedByExchange: make(map[string]uint64),
 		delayQueues: make(map[*exchange]*queue), scheduled: make(map[string]*scheduleSet),
-		newestScheduled: make(map[targetedKey]*queue),
-		policies:        s.policies.AddVhost(number, name)}
+		newestScheduled: make(map[targetedKey]*queue), discarding: make(map[uint64]*queue),
+		policies: s.policies.AddVhost(number, name)}
 	s.vhosts[number], s.vhostNames[name] = v, v
 	v.hash = v.digest()
 	s.sum += v.hash
@@ -86,19 +87,22 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	v.catalog = catalog{} // rather than object by object
 	for _, q := range sortedQueues(v.queues) {
 		if !q.forQoS0 { // its parent deletes it
-			s.deleteQueue(q)
+			s.deleteQueue(q, removal.VhostDeleted)
 		}
 	}
 	for _, q := range s.dying {
 		if q.vhost == v { // without the vhost, the queue's dead letters can no longer be routed
-			s.removeQueue(q)
+			s.removeQueue(q, removal.VhostDeleted)
 		}
 	}
 	if v.delayed != nil {
-		s.deleteQueue(v.delayed)
+		s.deleteQueue(v.delayed, removal.VhostDeleted)
 	}
 	for exchange, n := range v.delayedByExchange {
 		s.countDelayed(v, exchange, -int(n))
+	}
+	for _, e := range v.exchanges {
+		s.discardDelayed(e, removal.VhostDeleted)
 	}
 	for _, e := range v.exchanges {
 		s.deleteExchange(e)
