@@ -80,6 +80,9 @@ func (s *state) apply(index, term uint64, entry []byte, bodies *msgstore.Entries
 		if results[i], err = s.applyNext(d, ring); err != nil {
 			return h, nil, fmt.Errorf("entry %d, command %d: %w", index, i, err)
 		}
+		if s.trash.IsOpen() {
+			s.closeTrash()
+		}
 	}
 	if d.Len() > 0 {
 		return h, nil, fmt.Errorf("%w: entry %d has %d bytes after its last command", ErrEntry, index, d.Len())
@@ -203,6 +206,10 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyDeleteCorrupt(c)
 	case *DeleteMessages:
 		return s.applyDeleteMessages(c)
+	case *DeleteTrash:
+		return s.applyDeleteTrash(c)
+	case *PutTrashTime:
+		return s.applyPutTrashTime(c)
 	case *Release:
 		return s.applyRelease(c)
 	case *Schedule:

@@ -90,6 +90,9 @@ type (
 	Schedule              = command.Schedule
 	EnqueueScheduled      = command.EnqueueScheduled
 	LimitDelayIDs         = command.LimitDelayIDs
+	DeleteTrash           = command.DeleteTrash
+	PutTrashTime          = command.PutTrashTime
+	TrashCause            = command.TrashCause
 	RecordClient          = command.RecordClient
 	LeaderResumed         = command.LeaderResumed
 	Steps                 = command.Steps
@@ -206,6 +209,8 @@ const (
 	OpSchedule              = command.OpSchedule
 	OpEnqueueScheduled      = command.OpEnqueueScheduled
 	OpLimitDelayIDs         = command.OpLimitDelayIDs
+	OpDeleteTrash           = command.OpDeleteTrash
+	OpPutTrashTime          = command.OpPutTrashTime
 	OpRecordClient          = command.OpRecordClient
 	OpLeaderResumed         = command.OpLeaderResumed
 	OpSteps                 = command.OpSteps
@@ -295,3 +300,12 @@ func Size(c Command) int { return command.Size(c) }
 // Check returns an error if Apply could not decode c, which would stop every node. Commands built
 // from client input must be checked before they are proposed.
 func Check(c Command) error { return command.Check(c) }
+
+// The values of TrashCause.
+const (
+	TrashRequested = command.TrashRequested
+	TrashEnded     = command.TrashEnded
+	TrashForDisk   = command.TrashForDisk
+	TrashForMemory = command.TrashForMemory
+	TrashForCount  = command.TrashForCount
+)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/removal"
+	"github.com/warrenmq/warren/fsm/internal/tables/trash"
 	"github.com/warrenmq/warren/fsm/store"
 )
 
@@ -134,13 +135,14 @@ func keepIntact(messages []Message, annotations [][]byte, corrupt *CorruptError)
 }
 
 // StoredQueue identifies anything that stores messages: a queue or a stream, a deleted queue that
-// still has dead letters, the delayed messages of an exchange, or the deferred or scheduled ones of
-// a queue.
+// still has dead letters, the delayed messages of an exchange, the deferred or scheduled ones of
+// a queue, or a part of the trash.
 type StoredQueue struct {
 	Number      uint64
 	Vhost, Name string
 	Delayed     bool // Name is that of an exchange
 	Deferred    bool // Name is that of the queue for which the messages wait
+	Trashed     bool // Name is that of the queue which the messages have left
 }
 
 func (q *queue) asStored() StoredQueue {
@@ -168,7 +170,28 @@ func (m *Machine) StoredQueues(vhost uint64) (list []StoredQueue) {
 			list = append(list, q.asStored())
 		}
 	}
+	for _, e := range stateOf(m).trash.Entries() {
+		for i := 0; e.Vhost == vhost && i < len(e.Parts); i++ {
+			list = append(list, stateOf(m).storedInTrash(e, i))
+		}
+	}
 	return list
+}
+
+func (s *state) storedInTrash(e *trash.Entry, part int) StoredQueue {
+	return StoredQueue{Number: trashPartNumber(e, part), Vhost: s.vhosts[e.Vhost].name, Name: e.Name, Trashed: true}
+}
+
+// placeOfMessage returns the part of the trash that has a message of q, or else q itself.
+func (s *state) placeOfMessage(q *queue, sequence uint64) StoredQueue {
+	for _, e := range s.trash.Entries() {
+		for i, p := range e.Parts {
+			if p.Queue == q.number && p.Messages.Has(sequence) {
+				return s.storedInTrash(e, i)
+			}
+		}
+	}
+	return q.asStored()
 }
 
 // storedMessages returns the messages of storedQueue, or nil.
@@ -204,7 +227,7 @@ func (m *Machine) Corruption(limit int) (c Corruption) {
 	c.Found = m.root.Corruptions()
 	c.Messages = m.files.CorruptMessages(limit, func(queue, sequence uint64) {
 		if q := stateOf(m).storedQueue(queue); q != nil {
-			c.First = append(c.First, CorruptMessage{q.asStored(), sequence})
+			c.First = append(c.First, CorruptMessage{stateOf(m).placeOfMessage(q, sequence), sequence})
 		}
 	})
 	return c
@@ -218,8 +241,7 @@ func (m *Machine) IsCorrupt(queue, sequence uint64) bool {
 	if q == nil {
 		return false
 	}
-	next, _ := q.NextStored(sequence)
-	return next == sequence && m.files.IsCorrupt(queue, sequence)
+	return q.Stores(sequence) && m.files.IsCorrupt(queue, sequence)
 }
 
 // VerifyMessage reads a message from disk, which updates IsCorrupt. Corruption is not an error.
@@ -235,6 +257,7 @@ func (m *Machine) VerifyMessages(ctx context.Context, forget bool) (failed error
 	m.mu.RLock()
 	files := m.files
 	numbers := slices.AppendSeq(slices.Collect(maps.Keys(stateOf(m).queues)), maps.Keys(stateOf(m).dying))
+	numbers = slices.AppendSeq(numbers, maps.Keys(stateOf(m).trashHolders))
 	m.mu.RUnlock()
 	slices.Sort(numbers)
 	for _, number := range slices.Compact(numbers) {
@@ -272,6 +295,9 @@ func (m *Machine) verifyFrom(number, from uint64, count int) (next uint64, err e
 }
 
 func (s *state) applyDeleteCorrupt(c *DeleteCorrupt) (r Result) {
+	if e, p := s.trashPart(c.Queue); p != nil {
+		return s.deleteCorruptTrash(e, p, c.Runs)
+	}
 	q := s.anyQueue(c.Queue)
 	if q == nil {
 		return r

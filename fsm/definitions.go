@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/tables/access"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
+	"github.com/warrenmq/warren/fsm/internal/tables/trash"
 )
 
 // Definitions holds the users, vhosts, parameters, policies and topology at one index. It shares
@@ -33,6 +34,7 @@ type Definitions struct {
 type VhostDefinitions struct {
 	VhostInfo
 	Settings                   VhostSettings
+	TrashTime                  uint64 // in ms
 	Limits                     Limits
 	Policies, OperatorPolicies []PolicyInfo // in order of precedence
 
@@ -72,7 +74,7 @@ func (s *state) definitionsOf(v *vhost) VhostDefinitions {
 		return !q.exclusive && !q.forQoS0 && !ofMQTT()[q.name] && !mqttsession.IsSharedQueue(q.name)
 	}
 	d := VhostDefinitions{VhostInfo: VhostInfo{v.number, v.name}, Settings: v.settings, Limits: v.limits.toLimits(),
-		Policies: v.policies.Infos(false), OperatorPolicies: v.policies.Infos(true)}
+		Policies: v.policies.Infos(false), OperatorPolicies: v.policies.Infos(true), TrashTime: uint64(s.trash.Time(v.number))}
 	d.queues = describeEach(v.catalog.queues.View(), func(q *queue) (QueueInfo, bool) {
 		return q.declaration(), includes(q)
 	})
@@ -135,7 +137,7 @@ func (m *Machine) Draft() (Draft, error) {
 	m.mu.Lock() // taking a view modifies the lists
 	v := stateOf(m).view()
 	m.mu.Unlock()
-	v.restore, v.clientTables = restoreSection{}, clientTables{}
+	v.restore, v.clientTables = restoreSection{}, clientTables{trash: trash.Image{Times: v.trash.Times}}
 	v.queues = slices.DeleteFunc(v.queues, func(q queueView) bool { return q.draining })
 	empty := make(map[uint64]*msgstore.Queue, len(v.queues))
 	for n := range v.queues {

@@ -30,6 +30,7 @@
 //   - Dying message: a message that was rejected, expired or dropped, and stays in its queue until
 //     a [DeadLetter] command routes it.
 //   - Draining queue: a deleted queue that still has dying messages.
+//   - Trashed message: a removed message that an operator can still restore. See trash.go.
 //   - Stream: a queue from which only retention removes messages. A cursor is a named sequence in it.
 //   - Recorded session: a client connection that outlives a leadership. See [SessionRecord].
 //   - Cold start: a start after the whole cluster was down, which drops everything transient.

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -75,8 +76,11 @@ func (m *Machine) ExpiryOf(queue, sequence uint64) int64 {
 func (m *Machine) LastSequence(queue uint64) uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if q := stateOf(m).anyQueue(queue); q != nil {
+	if q := cmp.Or(stateOf(m).anyQueue(queue), stateOf(m).trashHolders[queue]); q != nil {
 		return q.messages.Last()
+	}
+	if _, p := stateOf(m).trashPart(queue); p != nil {
+		return p.Last
 	}
 	return 0
 }

@@ -33,6 +33,7 @@ func verifyImage(b []byte, totals map[uint64]msgstore.Totals, level uint16) (*im
 	c.checkGlobals()
 	c.checkTopology(totals)
 	c.checkStreams(totals)
+	i.trash.image().Check(&c.Report, c.vhostOf, i.Clock)
 	i.Policies.Check(&c.Report)
 	i.v30.Combinable.Check(&c.Report)
 	i.Windows.Check(&c.Report)
@@ -58,6 +59,7 @@ func verifyImage(b []byte, totals map[uint64]msgstore.Totals, level uint16) (*im
 		q := e.Value.(*queue)
 		s.sum += q.messages.DigestWith(q.digestWithoutMessages(), totals[q.number]) - q.hash
 	}
+	s.sum += i.trash.image().MessagesSum()
 	if got := s.hash(); got != i.Hash {
 		return nil, fmt.Errorf("its contents have the state hash %x, but it recorded %x", got, i.Hash)
 	}
@@ -121,14 +123,19 @@ func (c *imageCheck) checkTopology(totals map[uint64]msgstore.Totals) {
 		c.Unique("exchange", e.Vhost, e.Name)
 	}
 	c.Require(len(totals) == len(c.Queues), "cluster", c.Cluster, "has messages without a queue")
+	trashed, _ := c.trash.image().Counts()
 	for n, q := range c.Queues {
 		c.object("queue", q.Number, q.Vhost, q.Name, q.Arguments)
 		t, valid := totals[q.Number]
+		inTrash, hasParts := trashed[q.Number]
+		valid = valid && inTrash <= t.Live
 		switch {
+		case q.Name == "" && q.Lingers:
+			valid = valid && hasParts && t.Live == inTrash && t.Dying == 0 && q.Durable && !q.AutoDelete && len(q.Arguments) == 0
 		case q.Name == "":
-			valid = valid && q.Durable && !q.AutoDelete && !q.Lingers && t.Dying == 0
+			valid = valid && q.Durable && !q.AutoDelete && t.Dying == 0
 		case q.Lingers:
-			valid = valid && t.Live == 0 && t.Dying > 0
+			valid = valid && t.Live == inTrash && t.Dying > 0
 		default:
 			c.Unique("queue", q.Vhost, q.Name)
 		}
@@ -163,7 +170,7 @@ func (c *imageCheck) checkDerived(s *state) {
 	}
 	delayQueues := 0
 	for _, q := range c.Queues {
-		if q.Name == "" {
+		if q.Name == "" && !q.Lingers {
 			delayQueues++
 		}
 	}

@@ -32,6 +32,7 @@ type ExportSummary struct {
 	Vhosts, Exchanges, Queues, Bindings, Policies, Users, Parameters int
 	// Messages and MessageBytes include delayed messages and those that await dead-lettering.
 	Messages, MessageBytes uint64
+	TrashedMessages        uint64 // not a part of Messages
 
 	MQTTSessions, RetainedMessages int
 
@@ -153,6 +154,9 @@ func summarize(i *image, queues []store.Queue) ExportSummary {
 		}
 		s.Messages, s.MessageBytes = s.Messages+queues[n].Count, s.MessageBytes+queues[n].Bytes
 	}
+	_, trashed := i.trash.image().Counts()
+	s.Messages, s.MessageBytes = s.Messages-trashed.Count, s.MessageBytes-min(trashed.Bodies, s.MessageBytes)
+	s.TrashedMessages = trashed.Count
 	return s
 }
 

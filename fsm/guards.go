@@ -89,7 +89,11 @@ func (s *state) purgePreviewed(c *Purge, p Preview) Result {
 	}
 	for _, part := range q.scheduled.sorted() {
 		if last := min(p.Last(part.number), part.messages.Last()); last > 0 {
-			r.Messages += s.deleteMessages(part, []Run{{From: 1, To: last}}, removal.Purged)
+			n := s.removeExcept(part, part.newerRuns(p), removal.Purged)
+			s.steps.removed(MessageDeleted, "the queue was purged", part, []Run{{From: 1, To: last}}, n)
+			s.pruneDelayed(part)
+			s.counters.delayedDiscarded += n
+			r.Messages += n
 		}
 	}
 	r.Routed = uint32(min(q.countNewer(p), math.MaxUint32))

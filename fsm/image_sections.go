@@ -49,6 +49,7 @@ type sections struct {
 	workQueues    workQueuesSection
 	scale         scaleSection
 	v30           sectionV30
+	trash         trashSection
 }
 
 type listedSection struct {
@@ -80,6 +81,7 @@ func (i *image) list() []listedSection {
 		{feature.WorkQueues, &i.workQueues},
 		{feature.ScaledLimits, &i.scale},
 		{feature.ScheduledJobs, &i.v30},
+		{feature.Trash, &i.trash},
 	}
 }
 

@@ -102,6 +102,12 @@ func checkHash(t fataler, m *Machine) {
 			sum += q.digest()
 		}
 	}
+	for _, q := range s.trashHolders {
+		sum += q.digest()
+	}
+	if err := verifyTrash(s); err != nil {
+		t.Fatalf("%v", err)
+	}
 	if err := verifyUsage(s); err != nil {
 		t.Fatalf("%v", err)
 	}

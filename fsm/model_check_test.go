@@ -183,6 +183,7 @@ func checkDerived(t *rapid.T, s *state) {
 	}
 	known := maps.Clone(s.queues)
 	maps.Copy(known, s.dying)
+	maps.Copy(known, s.trashHolders)
 	if !slices.Equal(all, slices.Sorted(maps.Keys(known))) {
 		t.Fatalf("byNumber = %v, want all queues in order", all)
 	}

@@ -11,21 +11,27 @@ import (
 func (s *state) applyMove(c *Move) Result {
 	q := s.queues[c.Queue]
 	r := Result{Parts: make([]Result, len(c.Messages))}
+	entry, part := s.trashPart(c.Queue)
 	if q == nil {
-		r = deletedQueue(c.Queue)
+		if c.Queue < firstTrashPart || s.featureLevel < feature.Trash {
+			r = deletedQueue(c.Queue)
+		}
 	} else if q.stream != nil {
 		q, r = nil, notForStreams(q)
 	} else {
 		s.touch(q)
 	}
-	limits := moveLimits{source: q, all: c.WithinLimits}
+	limits := moveLimits{source: q, all: c.WithinLimits || part != nil}
 	for i := range c.Messages {
 		s.entry.part = i
 		m := &c.Messages[i]
 		if q != nil {
-			if r.Parts[i] = s.move(q, m, &limits); r.Parts[i].Routed > 0 {
-				r.Messages++
-			}
+			r.Parts[i] = s.move(q, m, &limits)
+		} else if part != nil {
+			r.Parts[i] = s.restoreTrashed(entry, part, m, &limits)
+		}
+		if i < len(r.Parts) && r.Parts[i].Routed > 0 {
+			r.Messages++
 		}
 		if m.Message.Upload != 0 {
 			s.uploads.Drop(m.Message.Session, m.Message.Upload)
@@ -166,19 +172,14 @@ func (s *state) applyDeleteMessages(c *DeleteMessages) Result {
 	if q.stream != nil {
 		return notForStreams(q)
 	}
-	return Result{Messages: s.deleteMessages(q, c.Runs, removal.Erased)}
-}
-
-// deleteMessages removes the unclaimed messages in the ascending runs, and returns their number.
-func (s *state) deleteMessages(q *queue, runs []Run, why removal.Reason) uint64 {
 	s.touch(q)
-	n := s.removeRuns(q, q.messages.WithoutClaimed(runs), why)
-	s.steps.removed(MessageDeleted, "it was selected for deletion", q, runs, n)
+	n := s.removeRuns(q, q.messages.WithoutClaimed(c.Runs), removal.Erased)
+	s.steps.removed(MessageDeleted, "it was selected for deletion", q, c.Runs, n)
 	if q.isDelayQueue() && s.featureLevel >= feature.WorkQueues {
 		s.pruneDelayed(q)
 		s.counters.delayedDiscarded += n
 	} else {
 		s.counters.discarded += n
 	}
-	return n
+	return Result{Messages: n}
 }

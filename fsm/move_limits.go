@@ -8,9 +8,10 @@ import (
 
 // moveLimits checks the messages of one Move against the limits of their destinations.
 type moveLimits struct {
-	source *queue
-	all    bool            // Move.WithinLimits
-	full   map[*queue]bool // the destinations that have refused a message, which no later one may overtake
+	source  *queue
+	all     bool            // Move.WithinLimits
+	full    map[*queue]bool // the destinations that have refused a message, which no later one may overtake
+	refusal Result          // the first one in a restore from the trash
 }
 
 // check returns the refusal of the oldest destination that cannot take a message, or OK.
@@ -74,6 +75,14 @@ func (q *queue) discardsAtOnce() bool { return q.rules.TTL == 0 && !q.rules.Dead
 func (e *Estimator) MoveLimits(source uint64, m *Moved) (limited bool, refusal Result) {
 	s := (*estimator)(e).state()
 	limits := moveLimits{source: s.queues[source], all: true}
+	if _, part := s.trashPart(source); part != nil {
+		to := s.queues[m.To]
+		if to == nil {
+			return false, Result{}
+		}
+		_, stored := to.storedLimit()
+		return stored || to.rules.Limited() || to.vhost.limitsMessages(), s.checkRestore(part, to, s.sizeOf(&m.Message, 1), &limits)
+	}
 	if limits.source == nil || limits.source.scheduleKey != nil {
 		return false, Result{}
 	}

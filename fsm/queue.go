@@ -18,6 +18,10 @@ import (
 
 // insertQueue adds q, including any messages it has, to the state and computes its derived fields.
 func (s *state) insertQueue(q *queue) {
+	if q.isTrashHolder() {
+		s.insertTrashHolder(q, s.byNumber.PushBack(q))
+		return
+	}
 	fields, _ := table.Parse(q.arguments, nil)
 	types := arguments.DeclaredTypes(fields)
 	if q.alwaysPersistent = types == arguments.Quorum || types == arguments.Stream; types == arguments.Stream {
@@ -168,12 +172,14 @@ func (s *state) deleteQueue(q *queue, why removal.Reason) {
 	s.deleteBindingsInto(q)
 	s.events.recordQueue(EventQueueDeleted, q)
 	s.entry.deleted = append(s.entry.deleted, q.number)
+	if _, trashed := s.trashOrigin(q, why); trashed || q.messages.DyingLen() > 0 {
+		s.removeExcept(q, nil, why)
+	}
 	if q.messages.DyingLen() == 0 {
 		s.removeQueue(q, why)
 		return
 	}
 	q.draining = true
-	s.removeExcept(q, nil, why)
 	s.setRules(q)
 	s.touch(q)
 }
@@ -188,7 +194,6 @@ func (s *state) removeQueue(q *queue, why removal.Reason) {
 	delete(s.dying, q.number)
 	delete(s.refusing, q.number)
 	delete(s.overfull, q.number)
-	s.byNumber.Remove(q.inAll)
 	s.dedup.Remove(q.window)
 	if q.stream != nil {
 		s.forgetStream(q)
@@ -199,6 +204,7 @@ func (s *state) removeQueue(q *queue, why removal.Reason) {
 	q.vhost.usage.memory.Sub(q.memoryUsage)
 	s.chargeQueue(q, -1)
 	s.removeAll(q, why)
+	s.byNumber.Remove(q.inAll)
 }
 
 // deletion returns the command that deletes q unconditionally.

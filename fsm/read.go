@@ -56,19 +56,28 @@ func readMessages(m *Machine, number, from uint64, into []Message, list listFunc
 // message contents that are only on disk. It retries if compaction removed a file in between. If
 // the queue does not exist, or is deleted before a retry, out keeps its original length.
 // It merges the messages' annotations into their headers.
-func listAndLoad(m *Machine, number uint64, out *[]Message, list func(*queue) []msgstore.PendingRead) (err error) {
+func listAndLoad(m *Machine, number uint64, out *[]Message, list func(*queue) []msgstore.PendingRead) error {
+	original := len(*out)
+	return loadListed(m, out, func(s *state) (uint64, []msgstore.PendingRead, [][]byte) {
+		q := s.anyQueue(number)
+		if q == nil {
+			*out = (*out)[:original]
+			return number, nil, nil
+		}
+		loads := list(q)
+		s.splitCounts(q, (*out)[original:])
+		return number, loads, s.annotationsOf(q, (*out)[original:])
+	})
+}
+
+// loadListed implements listAndLoad. list returns the queue in whose files the messages are, what must be
+// read from them, and the messages' annotations.
+func loadListed(m *Machine, out *[]Message, list func(*state) (uint64, []msgstore.PendingRead, [][]byte)) (err error) {
 	original, missing := len(*out), ""
 	for range readAttempts {
 		m.mu.RLock()
-		q, files := stateOf(m).anyQueue(number), m.files
-		if q == nil {
-			m.mu.RUnlock()
-			*out = (*out)[:original]
-			return nil
-		}
-		loads := list(q)
-		stateOf(m).splitCounts(q, (*out)[original:])
-		annotations := stateOf(m).annotationsOf(q, (*out)[original:])
+		number, loads, annotations := list(stateOf(m))
+		files := m.files
 		m.mu.RUnlock()
 		if err = nil; len(loads) > 0 {
 			err = files.Load(number, *out, loads)
@@ -120,6 +129,9 @@ func (m *Machine) NextSize(number uint64, code uint8, from uint64) int {
 //
 //go:noinline
 func (m *Machine) NextKeptSize(number, from uint64) int {
+	if number >= firstTrashPart {
+		return m.nextTrashedSize(number, from)
+	}
 	return bodySizeOf(m, number, func(q *queue) (uint64, bool) { return q.messages.NextStored(from) })
 }
 
@@ -161,6 +173,9 @@ type Kept struct {
 // least one message if there is one. next is the sequence at which to continue, or 0 at the end. A
 // missing queue yields no messages. Errors are the same as for Read.
 func (m *Machine) ReadKept(number, from, to uint64, count, bytes int) (out []Kept, next uint64, err error) {
+	if number >= firstTrashPart {
+		return m.readTrashed(number, from, to, count, bytes)
+	}
 	var messages []Message
 	var statuses []msgstore.Status
 	var sequences []uint64 // of statuses
@@ -196,6 +211,9 @@ func (m *Machine) SkipKept(number, from, n uint64) (next, skipped uint64) {
 	defer m.mu.RUnlock()
 	if q := stateOf(m).queues[number]; q != nil {
 		return q.messages.SkipStored(from, n)
+	}
+	if _, p := stateOf(m).trashPart(number); p != nil {
+		return p.Messages.Skip(from, n)
 	}
 	return from, 0
 }

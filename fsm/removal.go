@@ -1,13 +1,22 @@
 package fsm
 
 import (
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
 
 // Only the functions in this file remove messages from a queue, and each takes a reason (rule 37).
+// Of them, remove and removeExcept fill the trash.
 
 // remove removes a live message, and reports whether there was one.
 func (s *state) remove(q *queue, sequence uint64, why removal.Reason) bool {
+	if why.Restorable() && q.messages.IsLive(sequence) {
+		if origin, kept := s.trashOrigin(q, why); kept {
+			s.addToTrash(q, origin, func(b *msgstore.Batch) { q.messages.Trash(b, sequence) })
+			s.countRemoved(q, 1, why)
+			return true
+		}
+	}
 	removed := q.messages.Remove(sequence)
 	if removed {
 		s.countRemoved(q, 1, why)
@@ -21,8 +30,13 @@ func (s *state) removeRuns(q *queue, runs []Run, why removal.Reason) uint64 {
 }
 
 // removeExcept removes the live messages outside the ascending runs, and returns their number.
-func (s *state) removeExcept(q *queue, kept []Run, why removal.Reason) uint64 {
-	return s.countRemoved(q, q.messages.RemoveExcept(kept), why)
+func (s *state) removeExcept(q *queue, kept []Run, why removal.Reason) (n uint64) {
+	if origin, trashed := s.trashOrigin(q, why); trashed && q.messages.Len() > q.messages.CountLive(kept) {
+		s.addToTrash(q, origin, func(b *msgstore.Batch) { n = q.messages.TrashExcept(b, kept) })
+	} else {
+		n = q.messages.RemoveExcept(kept)
+	}
+	return s.countRemoved(q, n, why)
 }
 
 // removeDying removes a message that awaits dead-lettering.
@@ -34,6 +48,9 @@ func (s *state) removeDying(q *queue, sequence uint64, why removal.Reason) {
 // removeAll removes the live and the dying messages of a deleted queue.
 func (s *state) removeAll(q *queue, why removal.Reason) {
 	s.countRemoved(q, q.messages.Len()+q.messages.DyingLen(), why)
+	if q.trashParts > 0 {
+		s.keepTrash(q)
+	}
 	q.messages.Reset()
 }
 

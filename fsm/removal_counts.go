@@ -30,9 +30,9 @@ func (s *state) countRemoved(q *queue, n uint64, why removal.Reason) uint64 {
 // DiscardCount counts the messages that were removed for one reason, without an acknowledgement and without
 // entering another queue, since this node loaded its state.
 type DiscardCount struct {
-	Reason   string // one of DiscardReasons
-	Messages uint64
-	Last     int64 // when the last one was removed, in Unix ms
+	Reason      string // one of DiscardReasons
+	Messages    uint64
+	First, Last int64 // when the first and the last one were removed, in Unix ms
 }
 
 // DiscardReasons returns the values of DiscardCount.Reason, in the order in which lists have them.
@@ -48,7 +48,8 @@ func (s *state) describeDiscards(counts *removal.Counts) (list []DiscardCount) {
 		return nil
 	}
 	for _, c := range *counts {
-		list = append(list, DiscardCount{Reason: c.Reason.String(), Messages: c.Messages, Last: c.Last + s.realTime.Offset(c.Last)})
+		list = append(list, DiscardCount{Reason: c.Reason.String(), Messages: c.Messages,
+			First: c.First + s.realTime.Offset(c.First), Last: c.Last + s.realTime.Offset(c.Last)})
 	}
 	return list
 }

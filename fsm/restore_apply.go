@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -53,17 +54,17 @@ func (s *state) pendingQueues() []*queue {
 	return s.pending.queues
 }
 
-// storedQueue is like anyQueue, but also finds the queues of a restore in progress.
+// storedQueue is like anyQueue, but also finds trash holders and the queues of a restore in progress.
 func (s *state) storedQueue(number uint64) *queue {
 	if s.pending != nil && number > s.pending.base {
 		return s.pending.queues.find(number)
 	}
-	return s.anyQueue(number)
+	return cmp.Or(s.anyQueue(number), s.trashHolders[number])
 }
 
 // CheckRestore returns the refusal that BeginRestore would get now. A state is empty if it has no
 // queues, bindings, policies, parameters or MQTT state, and only the built-in vhost and exchanges. It
-// may have users and permissions.
+// may have users, permissions and trash.
 func (m *Machine) CheckRestore() Result { return m.CheckBeginRestore(BeginRestore{}) }
 
 // CheckBeginRestore returns the refusal that c would get now.
@@ -106,7 +107,7 @@ func (s *state) checkEmpty(replace bool) Result {
 	for _, c := range []struct {
 		kind  string
 		count int
-	}{{"vhosts besides '/'", vhosts}, {"queues", s.byNumber.Len() - s.countDelayQueues()},
+	}{{"vhosts besides '/'", vhosts}, {"queues", s.byNumber.Len() - s.countDelayQueues() - len(s.trashHolders)},
 		{"delay queues", s.countDelayQueues()}, {"exchanges", exchanges},
 		{"bindings", s.bindings.Len()}, {"policies", policies}, {"parameters", parameters},
 		{"MQTT sessions", int(s.mqttSessions.Total()[keyed.Count])}, {"retained messages", int(s.retained.Total()[keyed.Count])}} {

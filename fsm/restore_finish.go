@@ -38,6 +38,9 @@ func (s *state) applyFinishRestore(c *FinishRestore) error {
 	if err := i.workQueues.checkMessages(queues); err != nil {
 		return err
 	}
+	if err := i.trash.image().CheckMessages(queues); err != nil {
+		return err
+	}
 	if s.featureLevel >= feature.RestoredClusterName {
 		i.keepClusterName()
 	}

@@ -54,7 +54,7 @@ func sparseFanOut(t *testing.T, fs vfs.FS) (*script, *loggedNode) {
 		s.publish("0", 24<<10)
 	}
 	must(t, n.follow(s.entries), n.snapshot())
-	s.add(Purge{Queue: s.queues[0]})
+	s.add(Purge{Queue: s.queues[0]}, DeleteTrash{Entries: []uint64{1}})
 	must(t, n.follow(s.entries), n.snapshot())
 	return s, n
 }

@@ -31,6 +31,7 @@ type FileSource interface {
 type snapshot struct {
 	msgstore.Snapshot
 	index   uint64
+	trashed uint64 // messages
 	written func() // records that the snapshot's messages are in files
 }
 
@@ -122,7 +123,7 @@ func (m *Machine) takeSnapshot() (*snapshot, error) {
 // captureSnapshot implements takeSnapshot, appending to the given buffers. The caller must hold m.mu.
 func captureSnapshot(m *Machine, queues []queueView, messages []msgstore.QueueView) *snapshot {
 	files, view := m.files, stateOf(m).viewWithoutQueues()
-	s := &snapshot{index: view.index}
+	s := &snapshot{index: view.index, trashed: stateOf(m).trash.Sizes().Count}
 	s.State, s.Files, s.Views, view.queues = view.pieces, files, messages, queues
 	add := func(q *queue) {
 		s.Views = append(s.Views, q.messages.View(q.number))

@@ -31,7 +31,7 @@ type state struct {
 	vhosts          map[uint64]*vhost
 	vhostNames      map[string]*vhost
 	queues          map[uint64]*queue
-	byNumber        orderedList // all queues, including deleted ones that still hold dead letters
+	byNumber        orderedList // all queues, including deleted ones that still hold dead letters or trash
 	drop            dropIndex
 	expiring        map[uint64]*queue         // queues with x-expires
 	timed           map[uint64]*queue         // queues with messages that expire
@@ -40,23 +40,25 @@ type state struct {
 	refusing        map[uint64]*queue         // queues that refuse messages when full
 	overfull        map[uint64]*queue         // drop-head queues and streams that exceed their limits
 	abandoned       map[uint64]*queue         // auto-delete queues that await their consumers' return
+	trashHolders    map[uint64]*queue         // see trash.go
 	streams         map[uint64]*queue
 	events          recorder
 	exchanges       cowlist.List[exchange]
 	bindings        cowlist.List[binding]
-	messages        uint64               // messages in all queues, excluding delayed ones and dead letters
-	bytes           uint64               // total body size of the messages counted in state.messages
-	streamMessages  uint64               // the part of messages that is in streams
-	streamBytes     uint64               // the part of bytes that is in streams
-	delayedMessages uint64               // delayed messages, as of the last entry
-	delayedBytes    uint64               // total body size of the delayed messages
-	memory          msgstore.MemoryUsage // memory used by all queues
-	topology        footprint.Total      // of all vhosts
-	discards        removal.Counts       // since this state was loaded
-	churn           QueueChurn           // since this state was loaded
-	enqueuedBytes   uint64               // content bytes enqueued since this state was loaded
-	copiedBytes     uint64               // the part of enqueuedBytes that shares its memory with another copy
-	writtenBytes    uint64               // enqueuedBytes less copiedBytes when the last written snapshot began
+	messages        uint64                            // messages in all queues, excluding delayed ones and dead letters
+	bytes           uint64                            // total body size of the messages counted in state.messages
+	streamMessages  uint64                            // the part of messages that is in streams
+	streamBytes     uint64                            // the part of bytes that is in streams
+	delayedMessages uint64                            // delayed messages, as of the last entry
+	delayedBytes    uint64                            // total body size of the delayed messages
+	memory          msgstore.MemoryUsage              // memory used by all queues
+	topology        footprint.Total                   // of all vhosts
+	discards        removal.Counts                    // since this state was loaded
+	trashDeletions  [TrashForCount + 1]TrashDeletions // since this state was loaded
+	churn           QueueChurn                        // since this state was loaded
+	enqueuedBytes   uint64                            // content bytes enqueued since this state was loaded
+	copiedBytes     uint64                            // the part of enqueuedBytes that shares its memory with another copy
+	writtenBytes    uint64                            // enqueuedBytes less copiedBytes when the last written snapshot began
 
 	sum uint64 // sum of the hashes of all objects outside the tables
 
@@ -228,6 +230,7 @@ type queue struct {
 	inTransient      *list.Element        // element in state.drop.queues
 	inExclusive      *list.Element
 	visited          uint64   // last routing pass that reached the queue, so several bindings enqueue one copy
+	trashParts       int32    // parts of trash entries whose messages are in this queue's files
 	inDelayOrder     int32    // position in vhost.delayOrder plus one; 0 if not listed
 	inScheduleSets   [2]int32 // positions of a schedule queue, by scheduleRole
 	touched          bool     // the current entry modified the queue; listed in state.touched
@@ -249,7 +252,7 @@ type queueState struct {
 	pendingClaims  uint64             // number of future messages reserved for waiting consumers; see Claim
 	uncountedUpto  uint64             // last sequence whose counts did not fit into state.failures
 	paused         bool               // see PauseQueue
-	draining       bool               // deleted, but still has messages awaiting dead-lettering
+	draining       bool               // deleted, but still has messages awaiting dead-lettering, or is a trash holder
 	mqtt           *mqttsession.Queue // nil unless the queue belongs to MQTT, and below LevelMQTTQueues
 	hold           *hold.Queue        // nil unless a restore or a recovery has held the queue
 }
@@ -286,18 +289,19 @@ func newState() *state {
 // reset empties the state in place, because its tables refer to it.
 func (s *state) reset() {
 	*s = state{
-		vhosts:     make(map[uint64]*vhost),
-		vhostNames: make(map[string]*vhost),
-		queues:     make(map[uint64]*queue),
-		expiring:   make(map[uint64]*queue),
-		timed:      make(map[uint64]*queue),
-		dying:      make(map[uint64]*queue),
-		refusing:   make(map[uint64]*queue),
-		overfull:   make(map[uint64]*queue),
-		abandoned:  make(map[uint64]*queue),
-		drop:       dropIndex{owned: map[Session]map[uint64]*queue{}, exclusive: map[uint64]*orderedList{}},
-		streams:    make(map[uint64]*queue),
-		userLimits: make(map[string]resourceLimits),
+		vhosts:       make(map[uint64]*vhost),
+		vhostNames:   make(map[string]*vhost),
+		queues:       make(map[uint64]*queue),
+		expiring:     make(map[uint64]*queue),
+		timed:        make(map[uint64]*queue),
+		dying:        make(map[uint64]*queue),
+		refusing:     make(map[uint64]*queue),
+		overfull:     make(map[uint64]*queue),
+		abandoned:    make(map[uint64]*queue),
+		drop:         dropIndex{owned: map[Session]map[uint64]*queue{}, exclusive: map[uint64]*orderedList{}},
+		trashHolders: make(map[uint64]*queue),
+		streams:      make(map[uint64]*queue),
+		userLimits:   make(map[string]resourceLimits),
 
 		patterns: new(pattern.Cache),
 	}
@@ -366,6 +370,10 @@ func (s *state) count(q *queue, messages, bytes uint64) {
 // updateTotals refreshes q's contribution to the state hash, the totals and the expiry index.
 func (s *state) updateTotals(q *queue) {
 	s.sum += q.rehash()
+	s.updateMemoryUsage(q)
+	if q.isTrashHolder() {
+		return
+	}
 	s.count(q, q.messages.Len(), q.messages.Bytes())
 	if q.timed != (q.messages.MayExpire() && !q.draining) {
 		if q.timed = !q.timed; q.timed {
@@ -374,7 +382,6 @@ func (s *state) updateTotals(q *queue) {
 			delete(s.timed, q.number)
 		}
 	}
-	s.updateMemoryUsage(q)
 	s.reportDeadlines(q)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 	"github.com/warrenmq/warren/fsm/internal/tables/retained"
+	"github.com/warrenmq/warren/fsm/internal/tables/trash"
 	"github.com/warrenmq/warren/fsm/internal/tables/upload"
 )
 
@@ -32,6 +33,7 @@ type tables struct {
 	mqttSessions mqttsession.Table
 	retained     retained.Table
 	delayIDs     delayid.Table
+	trash        trash.Table
 	scale        scale.Factor
 }
 
@@ -44,6 +46,7 @@ func (m *Machine) LimitScale() uint16 {
 
 func (s *state) initTables() {
 	s.policies, s.dedup, s.records.byID = policy.NewTable(s.patterns), dedup.NewTable(), map[Session]SessionRecord{}
+	s.trash.Release = s.releaseTrashPart
 	s.access = access.NewTable(access.Environment{VhostName: s.vhostName, Patterns: s.patterns, Changed: s.accessChanged,
 		Scale: &s.scale})
 	record := func(kind EventKind) func(parameters.Key) {
@@ -66,7 +69,7 @@ func (s *state) initTables() {
 func (t *tables) hashSum() uint64 {
 	return t.access.Sum() + t.parameters.Sum() + t.policies.Sum() + t.records.sum + t.dedup.Sum() + t.uploads.Sum() +
 		t.producers.Sum() + t.annotations.Sum() + t.failures.Sum() + t.mqttSessions.Sum() + t.retained.Sum() + t.clients.Sum() +
-		t.delayIDs.Sum() + t.scale.Sum()
+		t.delayIDs.Sum() + t.trash.Sum() + t.scale.Sum()
 }
 
 // deleteVhost skips the tables whose rows belong to a session, an exchange or a queue.
@@ -106,6 +109,7 @@ type clientTables struct {
 	mqttSessions          keyed.View[mqttsession.Session]
 	retained              keyed.View[retained.Message]
 	delayIDs              delayid.View
+	trash                 trash.Image
 }
 
 func (t *tables) view() tablesView {
@@ -114,7 +118,7 @@ func (t *tables) view() tablesView {
 	v.parameters, v.shovels, v.upstreams = t.parameters.View()
 	v.policies, v.keptPolicies, v.combinable = t.policies.View()
 	v.clientTables = clientTables{t.records.view(), t.clients.View(), t.uploads.View(), t.dedup.View(), t.producers.View(),
-		t.annotations.View(), t.failures.View(), t.mqttSessions.View(), t.retained.View(), t.delayIDs.View()}
+		t.annotations.View(), t.failures.View(), t.mqttSessions.View(), t.retained.View(), t.delayIDs.View(), t.trash.Image()}
 	return v
 }
 

@@ -203,7 +203,7 @@ func (discardSink) Refer(string, [][2]int64) error { return nil }
 type ExportHead struct {
 	Index        uint64
 	FeatureLevel uint16
-	Messages     uint64 // including those that are delayed or await dead-lettering
+	Messages     uint64 // including those that are delayed or await dead-lettering, but not the trash
 	Bytes        uint64 // the exact length of the export
 }
 
@@ -229,6 +229,7 @@ func (m *Machine) ExportIntact(open func(ExportHead) (io.Writer, error)) error {
 			}
 		}
 	}
+	head.Messages -= s.trashed
 	w, err := open(head)
 	if err != nil {
 		return err

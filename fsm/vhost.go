@@ -84,6 +84,7 @@ func (s *state) applyDeleteVhost(c *DeleteVhost) Result {
 	if v.settings.Protected {
 		return refuse(PreconditionFailed, "virtual host '%s' is protected from deletion", c.Name)
 	}
+	s.trashDeletions[TrashRequested].add(s.trash.DeleteVhost(v.number))
 	v.catalog = catalog{} // rather than object by object
 	for _, q := range sortedQueues(v.queues) {
 		if !q.forQoS0 { // its parent deletes it

@@ -53,7 +53,7 @@ func samples() []Command {
 		&CreateVhost{"v", []Command{&PutLimit{Name: "max-queues", Value: 300}, &PutPermission{User: "u", Read: ".*"}}},
 		&PauseQueue{9, true}, &ScaleLimits{300},
 		&Previewed{Preview{{9, 300}, {10, 0}}, &Purge{9, runs}},
-		&LimitDelayIDs{209_715},
+		&LimitDelayIDs{209_715}, &DeleteTrash{TrashEnded, []uint64{3, 300}}, &PutTrashTime{1, 3_600_000},
 		&Schedule{Queue: 9, Sequence: 3, Message: Publish{RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b")}},
 		&EnqueueScheduled{Enqueue{"q", []Publish{{Vhost: 1, RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b")}}}, []int64{1 << 41}},
 		&OpenSession{s, "n1"}, &MarkLate{"n1", true}, &LeaderResumed{"n1", boots},

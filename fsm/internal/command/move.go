@@ -89,7 +89,8 @@ type Moved struct {
 // Result.Messages is the number moved. Result.Parts holds a Result for each message, in order, with
 // the number of queues reached in Routed or the reason why the message stayed in Code.
 //
-// Queue may hold scheduled messages. Each then needs a To, where it keeps its due time.
+// Queue may hold scheduled messages. Each then needs a To, where it keeps its due time. Queue
+// may also be a part of the trash, whose messages need a To and always stay within limits.
 type Move struct {
 	Queue    uint64
 	Messages []Moved // at most MaxMoved

@@ -100,6 +100,8 @@ const (
 	OpSchedule              Opcode = 126
 	OpEnqueueScheduled      Opcode = 127
 	OpLimitDelayIDs         Opcode = 128
+	OpDeleteTrash           Opcode = 129
+	OpPutTrashTime          Opcode = 130
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -207,6 +209,8 @@ func init() {
 		OpSchedule:              {level: feature.ScheduledJobs, decode: decodeSchedule},
 		OpEnqueueScheduled:      {level: feature.ScheduledJobs, decode: decodeEnqueueScheduled},
 		OpLimitDelayIDs:         {level: feature.ScheduledJobs, decode: decodeLimitDelayIDs},
+		OpDeleteTrash:           {level: feature.Trash, decode: decodeDeleteTrash},
+		OpPutTrashTime:          {level: feature.Trash, decode: decodePutTrashTime},
 	}
 }
 

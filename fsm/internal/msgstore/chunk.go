@@ -105,7 +105,7 @@ func (s *slot) listedBytes() int { return max(int(s.body), int(s.length)-4<<10) 
 type chunk struct {
 	index       uint64 // chunk number; its first sequence number is index*chunkSlots + 1
 	epoch       uint64
-	serial      uint64      // ID that is unique among the queue's chunks and their copies
+	serial      uint64      // ID that is unique among the queue's chunks and their copies; 0 in a joined view
 	live        slotSet     // positions of the messages that consumers can receive
 	dying       slotSet     // positions of messages awaiting dead-lettering
 	leveled     slotSet     // positions of the live messages with a non-default priority

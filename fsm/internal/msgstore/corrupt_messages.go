@@ -93,13 +93,23 @@ func (f *Files) CorruptMessages(limit int, yield func(queue, sequence uint64)) (
 	return total
 }
 
-// ListOnDisk lists up to count messages for Files.Verify, starting at sequence number from. next is
-// 0 if no message remains.
+// ListOnDisk lists up to count messages for Files.Verify, including trashed ones, starting at sequence
+// number from. next is 0 if no message remains.
 func (q *Queue) ListOnDisk(from uint64, count int) (out []Message, next uint64, loads []PendingRead) {
+	if q.trash != nil { // list from one index, up to the next message of the other
+		own, hasOwn := q.NextStored(from)
+		trashed, hasTrashed := q.trash.NextStored(from)
+		if next = trashed; hasTrashed && (!hasOwn || trashed < own) {
+			q, next = q.trash, own
+		}
+	}
 	var cache SlotCache
 	bytes := 0
 	q.eachStored(from, func(c *chunk, i int) bool {
 		sequence, s := c.first()+uint64(i), &cache.slots(c)[i]
+		if next != 0 && sequence > next {
+			return false
+		}
 		count--
 		if count < 0 || bytes >= streamBufferBytes {
 			next = sequence

@@ -111,6 +111,9 @@ func (q *Queue) FindHash(hash uint64) (sequence uint64) {
 		}
 		return sequence == 0
 	})
+	if sequence == 0 && q.trash != nil {
+		return q.trash.FindHash(hash)
+	}
 	return sequence
 }
 
@@ -120,11 +123,14 @@ type RecordRef struct {
 	slot   slot
 }
 
-// RecordOf returns a reference to the file record of a message, which may be live or awaiting
-// dead-lettering. It does no I/O.
+// RecordOf returns a reference to the file record of a message, which may be live, dying or trashed.
+// It does no I/O.
 func (q *Queue) RecordOf(sequence uint64) (ref RecordRef, ok bool) {
 	where, position, ok := q.slotOf(sequence)
 	if !ok || !q.chunks[where].contains(position) {
+		if q.trash != nil {
+			return q.trash.RecordOf(sequence)
+		}
 		return ref, false
 	}
 	var cache SlotCache

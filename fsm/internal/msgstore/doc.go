@@ -41,6 +41,10 @@
 // sequences, so only a message's own expiration needs a heap. Queues without a TTL save those 8
 // bytes per message, and keep [Arrivals] instead.
 //
+// # Trash
+//
+// A [Batch] holds messages that have left their queue, but stay in its files; see trash.go.
+//
 // # Concurrency
 //
 // A Queue has no lock. The caller serializes changes, and methods that only read may run

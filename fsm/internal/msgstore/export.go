@@ -33,11 +33,16 @@ const recordHeadBytes = 64
 
 func (l Limits) frame() int64 { return int64(maxRecordOverhead + l.Properties + l.Body) }
 
-// Totals summarizes a queue's messages for the state hash.
+// Totals summarizes a queue's messages for the state hash. As in a manifest, trashed ones count as live.
 type Totals struct{ Last, Live, Dying, Sum uint64 }
 
 // Totals returns the queue's totals.
-func (q *Queue) Totals() Totals { return Totals{q.last, q.count, q.dying.count, q.sum} }
+func (q *Queue) Totals() Totals {
+	if t := q.trash; t != nil {
+		return Totals{q.last, q.count + t.count, q.dying.count, q.sum + t.sum}
+	}
+	return Totals{q.last, q.count, q.dying.count, q.sum}
+}
 
 // DigestWith returns what Digest would if the queue's messages had the totals t.
 func (q *Queue) DigestWith(h uint64, t Totals) uint64 {

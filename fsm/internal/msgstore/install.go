@@ -44,7 +44,8 @@ func (j *writeJob) install(keep bool, copied contentCopies, updates *queueUpdate
 	var ahead uint64                                   // bytes of messages ahead of the next one, estimated for those written earlier
 	rest := j.locations
 	for _, c := range j.view.chunks {
-		ahead += uint64(c.count-c.unwritten) * (contentBytes + j.view.bytes/max(j.view.count, 1))
+		trashed := j.view.trashedIn(c.index)
+		ahead += uint64(max(c.count-c.unwritten-trashed.count(), 0)) * (contentBytes + j.view.bytes/max(j.view.count, 1))
 		n := 0
 		for n < len(rest) && rest[n].sequence < c.first()+chunkSlots {
 			n++
@@ -56,7 +57,7 @@ func (j *writeJob) install(keep bool, copied contentCopies, updates *queueUpdate
 		rest = rest[n:]
 		copies := make([]*Content, n)
 		for i, p := range locations {
-			if keep && p.from == 0 && ahead < headCacheBytes {
+			if keep && p.from == 0 && ahead < headCacheBytes && !trashed.has(int(p.sequence-c.first())) {
 				content := c.slots[p.sequence-c.first()].content
 				copies[i] = copied.copyOf(content)
 				ahead += content.Size()
@@ -99,9 +100,9 @@ func (s *Snapshot) releaseMemory(updates *queueUpdates) {
 func (v *QueueView) evictDownTo(share float64, updates *queueUpdates) {
 	const chunksPerLock = 16
 	var keep uint64
-	for end := len(v.chunks); end > 0; end -= chunksPerLock {
+	for end := v.ownChunks; end > 0; end -= chunksPerLock {
 		updates.add(v.number, int(min(v.count, chunkSlots)), func(q *Queue) {
-			if end == len(v.chunks) {
+			if end == v.ownChunks {
 				keep = uint64(float64(q.memory) * share)
 			}
 			q.evict(keep, end, chunksPerLock)

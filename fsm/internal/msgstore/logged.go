@@ -126,6 +126,7 @@ func loggedBytes(views []QueueView) (order []*segment.File, bytes map[*segment.F
 // PinLog keeps the bodies that are only in the log readable until unpin is called, however many
 // other snapshots are taken meanwhile.
 func (s *Snapshot) PinLog() (unpin func()) {
+	s.joinTrash()
 	var pinned []*segment.File
 	all, _ := loggedBytes(s.Views)
 	for _, f := range all {

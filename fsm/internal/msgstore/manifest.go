@@ -43,7 +43,7 @@ func manifestEntry(v *QueueView, locations []location, known map[uint64]span) en
 		for _, use := range s.segments {
 			d.segments.add(use)
 		}
-		if ok && d.spans != nil {
+		if ok && d.spans != nil && c.serial != 0 {
 			d.spans[c.serial] = s
 		}
 	}

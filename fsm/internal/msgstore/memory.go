@@ -26,9 +26,13 @@ func (u *MemoryUsage) Add(other MemoryUsage) {
 	u.Large += other.Large
 }
 
-// MemoryUsage returns the memory that the queue uses.
+// MemoryUsage returns the memory that the queue uses, with its trash.
 func (q *Queue) MemoryUsage() MemoryUsage {
-	return MemoryUsage{q.memory, q.unwritten, q.index, q.large}
+	u := MemoryUsage{q.memory, q.unwritten, q.index, q.large}
+	if q.trash != nil {
+		u.Add(q.trash.MemoryUsage())
+	}
+	return u
 }
 
 // largeBody is the size, in bytes, above which a body leaves memory as soon as it is in a file.
@@ -63,6 +67,9 @@ func locationOf(e store.Entry, from, file uint32) location {
 func (q *Queue) setLocation(p location, copied *Content) {
 	where, position, ok := q.slotOf(p.sequence)
 	if !ok || !q.chunks[where].contains(position) {
+		if q.trash != nil {
+			q.trash.setLocation(p, nil)
+		}
 		return
 	}
 	c := q.writable(where)

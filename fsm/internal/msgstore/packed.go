@@ -32,12 +32,20 @@ func (c *chunk) packable() bool {
 func (q *Queue) pack(where int) {
 	if c := q.chunks[where]; c.packable() {
 		packed := *c
-		packed.width, packed.slots = len(c.slots), nil
-		packed.pack(c.slots)
-		if packed.packedTimes = packTimes(c.arrived, c.occupied()); packed.packedTimes != nil {
-			packed.arrived = nil
-		}
+		packed.packCopy()
 		q.replace(where, &packed)
+	}
+}
+
+// packCopy packs a chunk that is in no queue yet, if possible.
+func (c *chunk) packCopy() {
+	if !c.packable() {
+		return
+	}
+	c.pack(c.slots)
+	c.width, c.slots = len(c.slots), nil
+	if c.packedTimes = packTimes(c.arrived, c.occupied()); c.packedTimes != nil {
+		c.arrived = nil
 	}
 }
 
@@ -57,6 +65,9 @@ func (q *Queue) unpack(where int) {
 func (q *Queue) packAt(sequence uint64) {
 	if where, ok := q.find((sequence - 1) / chunkSlots); ok {
 		q.pack(where)
+	}
+	if q.trash != nil {
+		q.trash.packAt(sequence)
 	}
 }
 

@@ -134,7 +134,8 @@ func (p *pager) pageOut(views []QueueView, withQueue func(uint64, func(*Queue)))
 	}
 	for i := range views {
 		v := &views[i]
-		if v.count > p.headMessages || slices.ContainsFunc(v.chunks, func(c *chunk) bool { return c.page != nil }) {
+		fillsPage := v.trash != nil && v.trash.count*packedSlotBytes >= uint64(p.bytes)
+		if v.count > p.headMessages || fillsPage || slices.ContainsFunc(v.chunks, func(c *chunk) bool { return c.page != nil }) {
 			p.pageOutQueue(v.number, withQueue)
 		}
 	}
@@ -147,11 +148,23 @@ const pageOutInterval = 8192
 // exceedsHeap reports whether a queue with that many messages keeps part of its index on disk.
 func (p *pager) exceedsHeap(messages int) bool { return p != nil && uint64(messages) > p.headMessages }
 
-// pageOutQueue moves the packed index chunks of one queue to pages on disk, and rewrites the
-// queue's pages that are less than half used.
+// pageOutQueue moves the packed index chunks of one queue to pages on disk. Its trash keeps no head.
 func (p *pager) pageOutQueue(number uint64, withQueue func(uint64, func(*Queue))) {
+	p.pageOutIndex(0, func(f func(*Queue)) { withQueue(number, f) })
+	p.pageOutIndex(p.headMessages, func(f func(*Queue)) {
+		withQueue(number, func(q *Queue) {
+			if q.trash != nil {
+				f(q.trash)
+			}
+		})
+	})
+}
+
+// pageOutIndex pages out one index, and rewrites its pages that are less than half used. See relocate
+// for before.
+func (p *pager) pageOutIndex(before uint64, withIndex func(func(*Queue))) {
 	v := new(messagesView)
-	withQueue(number, func(q *Queue) { v = q.view() })
+	withIndex(func(q *Queue) { v = q.view() })
 	live := make(map[*store.Page]int)
 	for _, c := range v.chunks {
 		if c.page != nil {
@@ -162,9 +175,9 @@ func (p *pager) pageOutQueue(number uint64, withQueue func(uint64, func(*Queue))
 	for page, n := range live {
 		sparse[page] = 2*n < page.Len()
 	}
-	p.relocate(v.chunks, 0, sparse, func(all []relocation) {
+	p.relocate(v.chunks, before, sparse, func(all []relocation) {
 		if len(all) > 0 {
-			withQueue(number, func(q *Queue) { q.applyRelocations(all) })
+			withIndex(func(q *Queue) { q.applyRelocations(all) })
 		}
 	})
 }

@@ -43,6 +43,7 @@ type Queue struct {
 	sum        uint64        // sum of the hash contributions of all messages
 	viewed     *messagesView // the latest point-in-time view; nil after a change
 	watch      *watch        // nil unless a message is watched
+	trash      *Queue        // nil until a message is trashed; see trash.go
 }
 
 // contribution returns the amount that one message adds to its queue's hash sum.
@@ -67,7 +68,8 @@ func (q *Queue) Digest(h uint64) uint64 {
 	if last := q.arrivals.last; last.sequence != 0 {
 		h = digest.Mix(digest.Mix(h, last.digest()), q.arrivals.sum)
 	}
-	return digest.Mix(digest.Mix(digest.Mix(h, q.last), q.count), q.sum)
+	t := q.Totals()
+	return digest.Mix(digest.Mix(digest.Mix(h, t.Last), t.Live), t.Sum)
 }
 
 // Sizes is the size of messages. It is the same on every node.
@@ -75,6 +77,16 @@ type Sizes struct {
 	Count  uint64
 	Bodies uint64 // bytes
 	Stored uint64 // see Queue.StoredBytes
+}
+
+// Plus returns the sum of two sizes.
+func (s Sizes) Plus(o Sizes) Sizes {
+	return Sizes{s.Count + o.Count, s.Bodies + o.Bodies, s.Stored + o.Stored}
+}
+
+// Minus returns the difference of two sizes, which may wrap around.
+func (s Sizes) Minus(o Sizes) Sizes {
+	return Sizes{s.Count - o.Count, s.Bodies - o.Bodies, s.Stored - o.Stored}
 }
 
 // TrackBytes adds the size of all messages, including those that await dead-lettering, to

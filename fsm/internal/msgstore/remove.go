@@ -79,11 +79,9 @@ func (q *Queue) dropEmpty(where int) {
 func (q *Queue) RemoveExcept(kept []Run) uint64 { return q.removeMany(kept, true) }
 
 // removeMany removes the live messages inside the ascending, disjoint sequence ranges, or outside
-// them if invert is set, and returns their number. To keep purges and bulk acknowledgements fast,
-// it either subtracts the removed messages from the queue's totals or recounts the remaining ones,
-// whichever are fewer.
+// them if invert is set, and returns their number.
 func (q *Queue) removeMany(runs []Run, invert bool) uint64 {
-	before, removed := q.count, uint64(0)
+	removed := uint64(0)
 	selected := make([]slotSet, len(q.chunks))
 	for i, c := range q.chunks {
 		selected[i], runs = within(runs, c.first())
@@ -95,12 +93,40 @@ func (q *Queue) removeMany(runs []Run, invert bool) uint64 {
 			removed += uint64(bits.OnesCount64(selected[i][w]))
 		}
 	}
-	if removed == 0 {
-		return 0
+	if removed > 0 {
+		q.removeSelected(selected, removed)
 	}
+	return removed
+}
+
+// removesInBulk reports whether removePages makes one pass over all chunks. It then leaves unchanged the
+// chunks that it empties.
+func (q *Queue) removesInBulk(pages []levelPage) bool { return len(pages) > len(q.chunks)/chunkSlots }
+
+// removePages removes live messages, which are grouped by chunk in ascending order.
+func (q *Queue) removePages(pages []levelPage) {
+	if !q.removesInBulk(pages) {
+		for _, p := range pages {
+			where, _ := q.find(p.chunk)
+			q.removeFrom(where, p.set)
+		}
+		return
+	}
+	selected, removed := make([]slotSet, len(q.chunks)), 0
+	for _, p := range pages {
+		where, _ := q.find(p.chunk)
+		selected[where], removed = p.set, removed+p.set.count()
+	}
+	q.removeSelected(selected, uint64(removed))
+}
+
+// removeSelected removes a set of live messages from each chunk. To keep purges and bulk
+// acknowledgements fast, it either subtracts the removed messages from the queue's totals or recounts
+// the remaining ones, whichever are fewer. It decodes only the chunks that it counts or changes.
+func (q *Queue) removeSelected(selected []slotSet, removed uint64) {
 	q.viewed = nil
 	q.version++
-	recompute := removed > before/2 // recount the remaining messages instead of subtracting the removed ones
+	recompute := removed > q.count/2 // recount the remaining messages instead of subtracting the removed ones
 	if recompute {
 		q.trackBytes(-q.count-q.dying.count, -q.bytes-q.dying.bytes, -q.stored)
 		q.count, q.bytes, q.memory, q.unwritten, q.large, q.sum = 0, 0, 0, 0, 0, 0
@@ -113,9 +139,9 @@ func (q *Queue) removeMany(runs []Run, invert bool) uint64 {
 		for w := range remaining {
 			remaining[w] &^= selected[i][w]
 		}
-		if recompute {
-			q.tally(c, cache.slots(c), remaining.or(c.dying), 1)
-		} else {
+		if counted := remaining.or(c.dying); recompute && counted != (slotSet{}) {
+			q.tally(c, cache.slots(c), counted, 1)
+		} else if !recompute && selected[i] != (slotSet{}) {
 			q.tally(c, cache.slots(c), selected[i], ^uint64(0))
 		}
 		if remaining == (slotSet{}) && c.dying == (slotSet{}) {
@@ -138,7 +164,6 @@ func (q *Queue) removeMany(runs []Run, invert bool) uint64 {
 	}
 	clear(q.chunks[len(kept):])
 	q.chunks = kept
-	return removed
 }
 
 // within intersects the sequence ranges with the chunk that starts at sequence number first. It

@@ -67,10 +67,7 @@ func (s *SequenceSet) first(limit int) (sequences []uint64) {
 // keepStored removes the sequences of the messages that q does not store.
 func (s *SequenceSet) keepStored(q *Queue) {
 	for index, set := range s.chunks {
-		var kept slotSet
-		if where, ok := q.find(index); ok {
-			kept = set.and(q.chunks[where].occupied())
-		}
+		kept := set.and(*q.storedIn(index))
 		s.count -= set.count() - kept.count()
 		if s.chunks[index] = kept; kept == (slotSet{}) {
 			delete(s.chunks, index)

@@ -56,6 +56,7 @@ func (s *Snapshot) Persist(w io.Writer) error {
 	if !ok || s.Files == nil {
 		return s.Stream(w)
 	}
+	s.joinTrash()
 	updates := &queueUpdates{withQueues: s.WithQueues}
 	needed := s.Files.needsSnapshot.Swap(false) // corruption that is found from now on needs another one
 	manifest, err := s.Files.write(s, updates)

@@ -33,6 +33,7 @@ func (s *Snapshot) Stream(w io.Writer) error { return s.WriteStream(w, s.PlanStr
 // queue stands for the records that are encoded for the stream: those of its unwritten messages, or
 // all of them.
 func (s *Snapshot) PlanStream(segments bool) *StreamPlan {
+	s.joinTrash()
 	p := &StreamPlan{Manifest: store.Manifest{MoreState: s.State(), Queues: make([]store.Queue, len(s.Views))}}
 	used := make(map[uint32]bool)
 	for i := range s.Views {

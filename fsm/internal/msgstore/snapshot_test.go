@@ -48,7 +48,7 @@ func (b *backlog) snapshot() *Snapshot {
 	s := &Snapshot{Files: b.files, KeepContents: b.keep, ShareFiles: b.share,
 		State: func() [][]byte { return [][]byte{[]byte("sta"), []byte("te")} }, WithQueues: b.withQueues}
 	for _, number := range slices.Sorted(maps.Keys(b.queues)) {
-		s.Views = append(s.Views, QueueView{number, b.queues[number].view()})
+		s.Views = append(s.Views, b.queues[number].View(number))
 	}
 	return s
 }

@@ -63,6 +63,12 @@ func (q *Queue) VerifyMemory() error {
 	if census != q.census {
 		return fmt.Errorf("queue tracks the census %+v, but has %+v", q.census, census)
 	}
+	if q.trash != nil {
+		if err := q.trash.VerifyMemory(); err != nil {
+			return fmt.Errorf("trash: %w", err)
+		}
+		actual.Add(q.trash.MemoryUsage())
+	}
 	if tracked := q.MemoryUsage(); tracked != actual {
 		return fmt.Errorf("queue tracks memory usage %+v, but uses %+v", tracked, actual)
 	}

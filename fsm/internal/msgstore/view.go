@@ -52,8 +52,17 @@ func (c *chunk) unwrittenPositions(yield func(int) bool) {
 type QueueView struct {
 	number uint64
 	*messagesView
+	trash     *messagesView // nil if the queue has never had one
+	ownChunks int           // the number of chunks without those of trash
+	joined    bool          // messagesView includes trash; see Snapshot.joinTrash
 }
 
 // View captures the queue, identified by its number, for a snapshot. It may free unused parts of
 // the index, which changes MemoryUsage.
-func (q *Queue) View(number uint64) QueueView { return QueueView{number, q.view()} }
+func (q *Queue) View(number uint64) QueueView {
+	v := QueueView{number: number, messagesView: q.view()}
+	if v.ownChunks = len(v.chunks); q.trash != nil {
+		v.trash = q.trash.view()
+	}
+	return v
+}

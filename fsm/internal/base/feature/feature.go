@@ -198,4 +198,7 @@ const (
 	Guards = 28
 	// CopyOrigins is the level from which the cursor of a stream's copy identifies the source stream.
 	CopyOrigins = 28
+	// Trash is the level from which purged and deleted messages, and those over a delivery limit, can be
+	// restored.
+	Trash = 28
 )

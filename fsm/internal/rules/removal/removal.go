@@ -51,9 +51,9 @@ func (r Reason) Restorable() bool { return r >= Purged && r <= DeliveryLimit }
 
 // Count is the number of messages that were discarded for one reason.
 type Count struct {
-	Reason   Reason
-	Messages uint64
-	Last     int64 // when the last one was, on the cluster clock in ms
+	Reason      Reason
+	Messages    uint64
+	First, Last int64 // when the first and the last one were, on the cluster clock in ms
 }
 
 // Counts holds a Count for each reason that has occurred, in the order of the reasons.
@@ -66,7 +66,7 @@ func (c *Counts) Add(r Reason, n uint64, now int64) {
 		at++
 	}
 	if at == len(*c) || (*c)[at].Reason != r {
-		*c = slices.Insert(*c, at, Count{Reason: r})
+		*c = slices.Insert(*c, at, Count{Reason: r, First: now})
 	}
 	(*c)[at].Messages += n
 	(*c)[at].Last = now
