@@ -57,6 +57,9 @@ func (b *Broker) Blocked() bool { return b.flow.Blocked() }
 // voters. A full disk that the cluster can do without sets only short.
 func (b *Broker) Alarm() (reason, short string) { return b.flow.LocalAlarm() }
 
+// MemoryFull reports whether this node has an alarm because it uses more memory than its watermark.
+func (b *Broker) MemoryFull() bool { return b.flow.MemoryFull() }
+
 // HeldUp reports whether Publish would wait because of an alarm, throttling or a rate limit. The
 // protocol front end then queues the publish separately, so that acknowledgements can overtake it.
 func (s *Session) HeldUp() bool { return s.admission.UnderPressure() || !s.admission.RateAllows() }

@@ -181,6 +181,7 @@ func (l *leadership) run(prepare prepareFunc, announce func()) {
 	l.start(func() { l.events.Run(l.context) })
 	l.start(func() { l.duties.WatchFeatureLevel(l.context) })
 	l.start(func() { l.duties.WatchClocks(l.context) })
+	l.start(func() { l.duties.BoundTrash(l.context, func() bool { return !l.isCounted() }) })
 	if node, ok := l.node.(handOverNode); ok {
 		l.start(func() { node.HandOverIfSlow(l.context, l.pause) })
 	}

@@ -38,7 +38,7 @@ const (
 func (s *Session) Move(ctx context.Context, m Move) (*Moved, error) {
 	step := redrive.Step{Move: m, Session: s.ID, Machine: s.machine, Reader: s.leadership.reader,
 		Submissions: s.submissions, Permit: s.permit, Admission: &s.admission, Barrier: s.readBarrier,
-		FindSource: s.findQueue, FindTarget: s.queue, DispatcherOf: s.leadership.dispatcher,
+		FindSource: s.findQueue, FindTarget: s.queue, FindTrash: s.trashEntry, DispatcherOf: s.leadership.dispatcher,
 		Upload: s.uploadStored, FinishUpload: s.uploads.Finish}
 	return step.Run(ctx)
 }

@@ -46,6 +46,8 @@ type Peek struct {
 	// scheduled ones that were published to it. Scheduled reads those of the queue. Such messages are
 	// Deferred, NotBefore is their due time, and their sequences are opaque.
 	Delayed, Scheduled bool
+	// Trash is the ID of an entry in the trash, which takes the place of Queue. Its sequences are opaque.
+	Trash uint64
 }
 
 // MessageState is the delivery state of a message in a queue.
@@ -158,6 +160,10 @@ func (s *Session) Peek(ctx context.Context, p Peek) (*Peeked, error) {
 
 // peekSource checks a request, and returns what to read once the state has every confirmed message.
 func (s *Session) peekSource(ctx context.Context, p *Peek) (*browse.Source, error) {
+	if p.Trash != 0 {
+		e, err := s.trashEntry(ctx, p.Trash)
+		return s.leadership.reader.Trash(e), cmp.Or(err, browse.Check(&p.Filter))
+	}
 	var err error
 	if p.Delayed {
 		err = s.permit.Delayed(p.Queue)

@@ -44,6 +44,8 @@ type Restored struct {
 	// Removals lists what the end of the hold removes at RemovalTime, in Unix ms.
 	Removals    []fsm.Removal
 	RemovalTime int64
+	// DiscardedTrash is the number of messages that were in the cluster's own trash.
+	DiscardedTrash uint64
 }
 
 // CheckRestore returns the error that Restore would give before it reads anything.
@@ -119,6 +121,7 @@ func (b *Broker) restore(ctx context.Context, id *auth.Identity, client Client, 
 		return s, abortedByLeader(err)
 	}
 	l.restoring.Store(true)
+	s.DiscardedTrash = b.machine.TrashTotals().Messages
 	l.endSessions(restoringText, func(*Session) bool { return true })
 	b.log.Info("restore started; clients are refused until it ends", "from_cluster", x.Summary.Cluster,
 		"index", x.Summary.Index, "messages", x.Summary.Messages, "bytes", x.Summary.MessageBytes)
@@ -143,7 +146,7 @@ func (b *Broker) restore(ctx context.Context, id *auth.Identity, client Client, 
 	s.Removals, s.RemovalTime = l.duties.ReportHold()
 	b.log.Info("restore finished", "queues", x.Summary.Queues-x.Summary.ExclusiveQueues,
 		"messages", x.Summary.Messages-x.Summary.ExclusiveMessages, "users", x.Summary.Users, "expired", s.Expired,
-		"exclusive_messages", x.Summary.ExclusiveMessages)
+		"exclusive_messages", x.Summary.ExclusiveMessages, "discarded_trash", s.DiscardedTrash)
 	return s, nil
 }
 

@@ -126,6 +126,7 @@ type Report struct {
 	BurstBytes   uint64 // size of a burst of queued messages for which a snapshot may wait; may be 0
 	Warning      string // describes ports that are open to other hosts without a login; "" if none is
 	Stop         string // whether the node is about to be stopped; a short word that the cluster does not interpret
+	MemoryFull   bool   // the node uses more memory than its watermark; slow writes alone do not count
 	Resources
 }
 

@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"context"
 	"math"
 	"slices"
+	"sync"
 	"time"
 )
 
@@ -16,6 +18,7 @@ func (n *Node) watchLog() {
 	tick := time.NewTicker(snapshotTick)
 	defer tick.Stop()
 	for {
+		n.spare.Store(new(n.spareLogSpace()))
 		others := slices.DeleteFunc(n.Voters(), func(v string) bool { return v == n.server })
 		for _, server := range n.stores.TrackVoters(others) {
 			n.spawn(func() { n.askPosition(server) })
@@ -35,6 +38,39 @@ func (n *Node) askPosition(server string) {
 		r.LastIndex = 0 // retain nothing, because a snapshot takes less of its space than the log
 	}
 	n.stores.RecordVoter(server, err == nil, r.AppliedIndex, r.LastIndex)
+}
+
+// LeastSpare returns the least spare disk space, in bytes, of this node and the members that answer before
+// ctx ends, and whether any of them has Report.MemoryFull.
+func (n *Node) LeastSpare(ctx context.Context) (diskBytes uint64, memoryFull bool) {
+	servers := n.raft.servers()
+	replies := make([]reply, len(servers)+1)
+	var asking sync.WaitGroup
+	for i, s := range servers {
+		if server := string(s.ID); server != n.server {
+			asking.Go(func() { replies[i], _ = n.sendRequest(ctx, server, request{Op: opStatus}) })
+		}
+	}
+	replies[len(servers)] = n.statusReply()
+	asking.Wait()
+	diskBytes = math.MaxUint64
+	for _, r := range replies {
+		if spare := r.extension.SpareSpace; spare != nil {
+			diskBytes, memoryFull = min(diskBytes, *spare), memoryFull || r.extension.MemoryFull
+		}
+	}
+	return diskBytes, memoryFull
+}
+
+// reportedSpare returns replyExtension.SpareSpace. An operator may have raised the disk watermark.
+func (n *Node) reportedSpare(r Resources) *uint64 {
+	measured := n.spare.Load()
+	if measured == nil {
+		return nil
+	}
+	raised := r.MinDiskFree - min(r.MinDiskFree, n.space.MinFree)
+	spare := uint64(max(*measured, 0))
+	return new(spare - 2*min(raised, spare/2))
 }
 
 // spareLogSpace implements storage.Options.SpareSpace. The log stays clear of twice

@@ -55,6 +55,7 @@ type Node struct {
 	bootstrap *bootstrapper
 	snapshots *snapshotter
 	installs  *installSpace
+	spare     atomic.Pointer[int64] // a recent result of spareLogSpace; nil before the first
 	disk      *diskMonitor
 
 	// running holds the same Raft instance as the raft field, or nil until NewRaft has returned.

@@ -109,6 +109,9 @@ type replyExtension struct {
 	// installCopies times the size of the largest snapshot that may fit.
 	FreeAfterRefusal *uint64 `msgpack:"free_after_refusal,omitempty"`
 
+	SpareSpace *uint64 `msgpack:"spare_space,omitempty"` // see Node.spareLogSpace
+	MemoryFull bool    `msgpack:"memory_full,omitempty"`
+
 	AwaitedSnapshot string `msgpack:"awaited_snapshot,omitempty"` // see Node.AwaitedSnapshot
 	ReachesMajority bool   `msgpack:"reaches_majority,omitempty"` // the answer to opProbeMajority
 

@@ -123,7 +123,8 @@ func (n *Node) statusReply() reply {
 		r.AppliedIndex, r.StateHash, r.HashIndex = s.AppliedIndex, s.StateHash, s.HashIndex
 		r.AppliedIndex = n.skipNonCommands(r.AppliedIndex, r.CommitIndex)
 		r.extension.Warning = shorten(s.Warning, maxWarning)
-		r.extension.Stop = s.Stop
+		r.extension.Stop, r.extension.MemoryFull = s.Stop, s.MemoryFull
+		r.extension.SpareSpace = n.reportedSpare(s.Resources)
 		r.Resources = wireResources{Alarm: s.Alarm, Short: s.Short, DiskFree: s.DiskFree, MinDiskFree: s.MinDiskFree}
 	}
 	var full error

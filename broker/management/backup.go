@@ -104,13 +104,15 @@ func (c *call) releaseLinks() error {
 
 // restored is the body of the response to a restore.
 type restored struct {
-	Index     uint64       `json:"index"`
-	Queues    int          `json:"queues"`
-	Messages  uint64       `json:"messages"`
-	HeldLinks int          `json:"held_links"` // shovels and federation upstreams
-	Expired   int          `json:"expired"`
-	Hold      *restoreHold `json:"hold,omitempty"`
-	Exclusive uint64       `json:"exclusive_messages,omitempty"` // dropped with their queues, and not in Messages
+	Index          uint64       `json:"index"`
+	Queues         int          `json:"queues"`
+	Messages       uint64       `json:"messages"`
+	HeldLinks      int          `json:"held_links"` // shovels and federation upstreams
+	Expired        int          `json:"expired"`
+	Hold           *restoreHold `json:"hold,omitempty"`
+	Exclusive      uint64       `json:"exclusive_messages,omitempty"` // dropped with their queues, and not in Messages
+	Trashed        uint64       `json:"trashed_messages,omitempty"`   // in the backup's trash, and not in Messages
+	DiscardedTrash uint64       `json:"discarded_trash,omitempty"`    // messages that were in the cluster's own trash
 }
 
 // restoreHold describes what the end of the hold removes.
@@ -133,7 +135,7 @@ type removal struct {
 func describeRestore(r broker.Restored, o broker.RestoreOptions) restored {
 	s := &r.Summary
 	response := restored{Index: s.Index, Queues: s.Queues - s.ExclusiveQueues, Messages: s.Messages - s.ExclusiveMessages,
-		Exclusive: s.ExclusiveMessages, Expired: r.Expired}
+		Exclusive: s.ExclusiveMessages, Expired: r.Expired, Trashed: s.TrashedMessages, DiscardedTrash: r.DiscardedTrash}
 	if o.HoldLinks || r.Summary.LinksHeld {
 		response.HeldLinks = r.Summary.Links
 	}

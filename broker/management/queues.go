@@ -67,6 +67,7 @@ func (c *call) queueList(vhosts []fsm.VhostInfo) error {
 	}
 	l.complete = func(q *broker.QueueRow, o object) error {
 		c.addStream(o, q)
+		c.addDiscards(o, q)
 		if w.disabled {
 			return nil
 		}
@@ -122,6 +123,7 @@ func (c *call) queue() error {
 	}
 	o := c.queueObject(&q, c.nodeName(), w)
 	c.addStream(o, &q)
+	c.addDiscards(o, &q)
 	c.addUnusedPolicies(o, &q)
 	if !w.disabled {
 		mayPeek := func() bool { return !q.Exclusive && c.inspection.Viewer().Access(v).Allows(auth.Read, q.Name) }

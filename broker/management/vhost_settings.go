@@ -49,7 +49,7 @@ func (c *call) vhostBody() (body, error) {
 		inherit(key, metadata, key)
 	}
 	return c.declaration("description", "tags", "default_queue_type", "tracing", "protected_from_deletion",
-		"delay_header")
+		"delay_header", "trash_ms")
 }
 
 // applyTo changes s as the body says. As in RabbitMQ, an absent description, tags or default type is

@@ -19,6 +19,9 @@ func (c *call) lookupVhost(name string) (fsm.VhostInfo, error) {
 func (c *call) vhostObject(v *fsm.VhostInfo) object {
 	o := settingsObject(c.inspection.VhostSettings(*v), c.inspection.DefaultQueueType())
 	o["name"], o["cluster_state"] = v.Name, object{c.nodeName(): "running"}
+	if ms, ok := c.inspection.TrashTime(*v); ok {
+		o["trash_ms"] = ms
+	}
 	size := c.inspection.VhostSize(*v)
 	o["stored_bytes"], o["topology_bytes"] = size.StoredBytes, size.TopologyBytes
 	return o
@@ -52,11 +55,24 @@ func (c *call) putVhost() error {
 	if err := b.applyTo(&fsm.VhostSettings{}, nodeType); err != nil {
 		return err
 	}
+	trash, err := b.number("trash_ms", -1, fsm.MaxTrashTime)
+	if err != nil {
+		return err
+	}
+	if level := c.Broker.FeatureLevel(); trash >= 0 && level < fsm.LevelTrash {
+		return badRequest("trash_ms needs feature level %d, but the cluster is at level %d: upgrade every node and "+
+			"unset --max-feature-level", fsm.LevelTrash, level)
+	}
 	change := func(s *fsm.VhostSettings) { _ = b.applyTo(s, nodeType) } // an error depends only on the body
 	_, existed := c.inspection.Vhost(c.args[0])
 	return c.withSession("", func(s *broker.Session) error {
 		if err := s.DeclareVhost(c.ctx, c.args[0], change); err != nil {
 			return err
+		}
+		if trash >= 0 {
+			if err := s.SetTrashTime(c.ctx, c.args[0], uint64(trash)); err != nil {
+				return err
+			}
 		}
 		return c.put(existed)
 	})

@@ -298,7 +298,8 @@ func (s *Server) report() cluster.Report {
 	}
 	totals, resources := s.machine.Totals(), s.resources()
 	return cluster.Report{AppliedIndex: index, StateHash: hash, HashIndex: hashIndex, ClusterID: s.machine.ClusterID(),
-		Bytes: totals.MessageBytes, Unfinished: totals.UploadBytes, SnapshotDue: s.snapshotDue(), Resources: resources,
+		MemoryFull: s.broker.MemoryFull(),
+		Bytes:      totals.MessageBytes + s.machine.TrashTotals().Bytes, Unfinished: totals.UploadBytes, SnapshotDue: s.snapshotDue(), Resources: resources,
 		BurstBytes: s.burstBytes(resources.DiskFree), Reclaimable: s.machine.Uncollected(), Warning: s.exposure(),
 		Stop: s.stop.State(s.ports.gate.drained.Load())}
 }

@@ -139,6 +139,9 @@ func exportSettings(v *fsm.VhostDefinitions) *vhostSettings {
 	if s.DelayByExchange {
 		row.DelayHeader = delayByExchange
 	}
+	if v.TrashTime != fsm.DefaultTrashTime {
+		row.TrashTime = &v.TrashTime
+	}
 	_, row.OwnLimits = splitLimits(v.Limits, maxQueues)
 	return row
 }

@@ -54,6 +54,7 @@ type vhostSettings struct {
 	Metadata    vhostMetadata    `json:"metadata"`
 	Tracing     bool             `json:"tracing,omitempty"`
 	DelayHeader string           `json:"delay_header,omitempty"`
+	TrashTime   *uint64          `json:"trash_ms,omitempty"`
 	OwnLimits   map[string]int64 `json:"warren_limits,omitempty"`
 }
 

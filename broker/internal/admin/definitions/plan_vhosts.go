@@ -22,7 +22,7 @@ const (
 
 // vhostKeys are the keys that hold the settings and limits of a vhost.
 var vhostKeys = []string{"description", "tags", "default_queue_type", "tracing", "protected_from_deletion",
-	"delay_header", "metadata", "limits", ownLimits}
+	"delay_header", "trash_ms", "metadata", "limits", ownLimits}
 
 // createVhosts plans the creation of vhosts, and returns their entries for the remaining steps.
 func (p *planner) createVhosts() (entries []*entry) {
@@ -78,6 +78,14 @@ func (p *planner) planVhostSettings(e *entry) {
 	p.setsTracing = p.setsTracing || s.Tracing && !current.Tracing
 	if !s.Equal(current) {
 		p.change(e, e.name, func(vhost uint64) fsm.Command { return fsm.PutVhostSettings{Vhost: vhost, Settings: s} })
+	}
+	if !e.has("trash_ms") {
+		return
+	}
+	if ms := e.integer("trash_ms"); ms < 0 || ms > fsm.MaxTrashTime {
+		e.failAt(e.get("trash_ms"), "trash_ms must be between 0 and %d", int64(fsm.MaxTrashTime))
+	} else if uint64(ms) != p.draft.TrashTime(v.Number) {
+		p.change(e, e.name, func(vhost uint64) fsm.Command { return fsm.PutTrashTime{Vhost: vhost, Time: uint64(ms)} })
 	}
 }
 

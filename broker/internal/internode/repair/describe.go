@@ -27,6 +27,8 @@ func Describe(m *fsm.Machine) string {
 		format := "message %d of queue %q in vhost %q"
 		if c.Queue.Delayed {
 			format = "delayed message %d of exchange %q in vhost %q"
+		} else if c.Queue.Trashed {
+			format = "trashed message %d of queue %q in vhost %q"
 		} else if c.Queue.Deferred {
 			format = "scheduled or deferred message %d of queue %q in vhost %q"
 		}

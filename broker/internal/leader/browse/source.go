@@ -19,7 +19,8 @@ const (
 	firstScheduled  = 1 << 44
 )
 
-// Source is a queue, the messages that wait for an exchange, or the scheduled messages of a queue.
+// Source is a queue, the messages that wait for an exchange, the scheduled messages of a queue, or an entry
+// of the trash.
 type Source struct {
 	reader *Reader
 	parts  []Part // in order of position
@@ -30,28 +31,27 @@ type Part struct {
 	fsm.ScheduleQueue // Target is "" unless the messages are scheduled
 
 	name, vhost string // for errors
+	base, end   uint64 // the part has the positions above base, up to end
 }
 
-func (p Part) base() uint64 {
-	if p.Target == "" {
-		return 0
-	}
-	return firstScheduled + p.Number*(fsm.MaxScheduledSequence+1)
+func scheduledPart(q fsm.ScheduleQueue, vhost string) Part {
+	base := firstScheduled + q.Number*(fsm.MaxScheduledSequence+1)
+	return Part{q, q.Target, vhost, base, base + fsm.MaxScheduledSequence}
 }
 
 // Position returns the position of one of the part's messages.
-func (p Part) Position(sequence uint64) uint64 { return p.base() + sequence }
+func (p Part) Position(sequence uint64) uint64 { return p.base + sequence }
 
 // Queue returns the source of a queue's ordinary messages.
 func (r *Reader) Queue(q fsm.QueueInfo) *Source {
-	return &Source{r, []Part{{fsm.ScheduleQueue{Number: q.Number}, q.Name, q.Vhost}}}
+	return &Source{r, []Part{{fsm.ScheduleQueue{Number: q.Number}, q.Name, q.Vhost, 0, math.MaxUint64}}}
 }
 
 // Scheduled returns the source of a queue's scheduled messages.
 func (r *Reader) Scheduled(q fsm.QueueInfo) *Source {
 	s := &Source{reader: r}
 	for _, part := range r.Machine.ScheduleQueues(q.Number) {
-		s.parts = append(s.parts, Part{part, q.Name, q.Vhost})
+		s.parts = append(s.parts, scheduledPart(part, q.Vhost))
 	}
 	return s
 }
@@ -64,14 +64,30 @@ func (r *Reader) Delayed(vhost fsm.VhostInfo, exchange string, mayRead func(queu
 	}
 	s := &Source{reader: r}
 	if q, found := r.Machine.DelayQueue(vhost.Number, exchange); found {
-		s.parts = append(s.parts, Part{fsm.ScheduleQueue{Number: q.Number}, exchange, vhost.Name})
+		s.parts = append(s.parts, Part{fsm.ScheduleQueue{Number: q.Number}, exchange, vhost.Name, 0, firstScheduled - 1})
 	}
 	for _, part := range r.Machine.ExchangeScheduleQueues(vhost.Number, exchange) {
 		if !part.Admitted || mayRead(part.Target) {
-			s.parts = append(s.parts, Part{part, part.Target, vhost.Name})
+			s.parts = append(s.parts, scheduledPart(part, vhost.Name))
 		}
 	}
 	return s, nil
+}
+
+// Trash returns the source of an entry's messages. The positions of each part follow those of the one
+// before.
+func (r *Reader) Trash(e fsm.TrashEntry) *Source {
+	s, base := &Source{reader: r}, uint64(0)
+	for _, p := range e.Parts {
+		s.parts = append(s.parts, Part{fsm.ScheduleQueue{Number: p.Number}, e.Queue, e.Vhost, base, base + p.Last})
+		base += p.Last
+	}
+	return s
+}
+
+// NoTrashEntry returns the error for an entry that a vhost's trash does not have.
+func NoTrashEntry(vhost string, id uint64) error {
+	return failure.Errorf(fsm.NotFound, "NOT_FOUND - no entry %d in the trash of vhost '%s'; it may have ended or been deleted", id, vhost)
 }
 
 // Last returns the position of the last message so far, even if it has left, or 0.
@@ -93,12 +109,7 @@ func (s *Source) Bound() uint64 {
 
 // from returns the parts that have the positions from one on.
 func (s *Source) from(position uint64) []Part {
-	return s.parts[sort.Search(len(s.parts), func(i int) bool {
-		if p := s.parts[i]; p.Target != "" {
-			return position <= p.Position(fsm.MaxScheduledSequence)
-		}
-		return position < firstScheduled || len(s.parts) == 1 // a stream's sequences may be higher
-	}):]
+	return s.parts[sort.Search(len(s.parts), func(i int) bool { return position <= s.parts[i].end }):]
 }
 
 // Read is Reader.Read for the first part that has positions from one on. upto is a position or a result
@@ -109,12 +120,12 @@ func (s *Source) Read(ctx context.Context, from, upto uint64, count int) (Part, 
 		index, upto = upto-firstIndexBound, math.MaxUint64
 	}
 	parts := s.from(from)
-	if len(parts) == 0 || upto <= parts[0].base() {
+	if len(parts) == 0 || upto <= parts[0].base {
 		return Part{}, Batch{}, nil
 	}
 	p := parts[0]
 	b, err := s.reader.Read(ctx, fsm.QueueInfo{Number: p.Number, Name: p.name, Vhost: p.vhost},
-		from-min(from, p.base()), upto-p.base(), count)
+		from-min(from, p.base), upto-p.base, count)
 	if later := slices.IndexFunc(b.Kept, func(k fsm.Kept) bool { return k.ID[0] > index }); later >= 0 {
 		b.Kept, b.Next = b.Kept[:later], 0
 	}
@@ -130,7 +141,7 @@ func (s *Source) Read(ctx context.Context, from, upto uint64, count int) (Part, 
 func (s *Source) Skip(from, n uint64) (next, skipped uint64) {
 	next = from
 	for _, p := range s.from(from) {
-		sequence, more := s.reader.Machine.SkipKept(p.Number, max(from, p.Position(1))-p.base(), n-skipped)
+		sequence, more := s.reader.Machine.SkipKept(p.Number, max(from, p.Position(1))-p.base, n-skipped)
 		next, skipped = p.Position(sequence), skipped+more
 		if skipped == n {
 			break

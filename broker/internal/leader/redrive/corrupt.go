@@ -47,7 +47,7 @@ func (m *Step) deleteCorrupt(ctx context.Context) (*Moved, error) {
 }
 
 // queuesToSearch returns the queue that m names with its deferred messages, or everything in the
-// vhost that the user may read.
+// vhost that the user may read, including the trash.
 func (m *Step) queuesToSearch(ctx context.Context) ([]fsm.StoredQueue, error) {
 	if !browse.MatchesAll(&m.Filter) {
 		return nil, failure.Errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - a filter cannot select corrupt messages")
@@ -60,7 +60,7 @@ func (m *Step) queuesToSearch(ctx context.Context) ([]fsm.StoredQueue, error) {
 			if q.Delayed {
 				return m.Permit.Exchange(auth.Read, q.Name) != nil
 			}
-			return m.Permit.Queue(auth.Read, q.Name) != nil
+			return q.Trashed && m.Permit.Require(auth.Administrator) != nil || m.Permit.Queue(auth.Read, q.Name) != nil
 		})
 		return readable, m.Permit.Undecided()
 	}
@@ -87,7 +87,7 @@ func (m *Step) searchCorrupt(ctx context.Context, q fsm.StoredQueue, from uint64
 	if left := m.Limit - m.out.Moved; m.Limit > 0 && uint64(len(batch.Corrupt)) > left {
 		batch.Corrupt, batch.Next = batch.Corrupt[:left], batch.Corrupt[left]
 	}
-	if m.number, m.dispatcher = q.Number, nil; !q.Delayed && !q.Deferred {
+	if m.number, m.dispatcher = q.Number, nil; !q.Delayed && !q.Deferred && !q.Trashed {
 		m.dispatcher = m.DispatcherOf(q.Number)
 	}
 	return batch.Next, m.removeCorrupt(ctx, batch.Corrupt)

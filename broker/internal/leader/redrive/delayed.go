@@ -82,6 +82,9 @@ func (m *Step) openScheduled(ctx context.Context) (*browse.Source, error) {
 // permitRemoval checks that the user may take away the messages of a part. Reading an exchange does not
 // suffice, because every subscriber may do that.
 func (m *Step) permitRemoval(p browse.Part) error {
+	if m.Trash != 0 {
+		return nil // FindTrash has checked the entry
+	}
 	if p.Target == "" {
 		return m.Permit.Exchange(auth.Configure, m.Queue)
 	}

@@ -38,6 +38,9 @@ type Move struct {
 	// Scheduled selects the queue's scheduled messages, for TargetQueue or TargetNowhere. With it and with
 	// Delayed, From and Upto are opaque.
 	Scheduled bool
+	// Trash is the ID of an entry in the trash, which takes the place of Queue. It needs TargetQueue, and an
+	// empty To stands for the entry's queue. From and Upto are opaque.
+	Trash uint64
 }
 
 // Moved is the result of one step of a Move. Matched messages that are not counted in Moved, Held
@@ -91,7 +94,10 @@ func (m *Step) audit(moved *Moved, err error) {
 	case TargetNowhere, TargetCorruptNowhere:
 		action = "messages.delete"
 	}
-	if m.Delayed {
+	details := []slog.Attr{slog.String("vhost", m.Permit.Vhost.Name), slog.String("name", m.Queue), slog.String("to", m.To)}
+	if m.Trash != 0 {
+		action, details = "trash.restore", append(details, slog.Uint64("id", m.Trash))
+	} else if m.Delayed {
 		action = "messages.delete_delayed"
 	} else if m.Scheduled {
 		action += "_scheduled"
@@ -99,6 +105,5 @@ func (m *Step) audit(moved *Moved, err error) {
 	if moved != nil {
 		count = moved.Moved
 	}
-	m.Permit.Audit(action, &err, slog.String("vhost", m.Permit.Vhost.Name), slog.String("name", m.Queue),
-		slog.String("to", m.To), slog.Uint64("messages", count))
+	m.Permit.Audit(action, &err, append(details, slog.Uint64("messages", count))...)
 }

@@ -41,6 +41,7 @@ type Step struct {
 	// FindSource and FindTarget fail if the queue is missing, or exclusive to another session.
 	FindSource   func(ctx context.Context, name string) (fsm.QueueInfo, *dispatch.Dispatcher, error)
 	FindTarget   func(name string) (fsm.QueueInfo, error)
+	FindTrash    func(ctx context.Context, id uint64) (fsm.TrashEntry, error) // checks that the user may read it
 	DispatcherOf func(queue uint64) *dispatch.Dispatcher
 	// Upload replaces a large body with an upload. FinishUpload follows the message's submission.
 	Upload       func(context.Context, *fsm.Publish) error
@@ -65,6 +66,9 @@ func (m *Step) Run(ctx context.Context) (*Moved, error) {
 }
 
 func (m *Step) perform(ctx context.Context) (*Moved, error) {
+	if m.Trash != 0 {
+		return m.restoreTrash(ctx)
+	}
 	if m.Delayed || m.Scheduled {
 		return m.moveWaiting(ctx)
 	}

@@ -64,6 +64,9 @@ func (c *Controller) LocalAlarm() (reason, low string) {
 	return reason, local.low.String()
 }
 
+// MemoryFull reports whether this node exceeds Watermarks.MaxMemory.
+func (c *Controller) MemoryFull() bool { return c.alarms.localPressure().fullMemory }
+
 func (a *alarms) localPressure() pressure {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -45,9 +45,10 @@ type pressure struct {
 	headroom   uint64        // bytes that may arrive within paceTime; valid only if a watermark is near
 	interval   time.Duration // time until the next check; 0 means CheckInterval
 
-	cause   Cause  // of reason; not reported
-	missing uint64 // bytes to free until a disk alarm ends; not reported
-	holding string // see largestHolding.describe; not reported
+	fullMemory bool   // MaxMemory is exceeded, even if cause is FullDisk; not reported
+	cause      Cause  // of reason; not reported
+	missing    uint64 // bytes to free until a disk alarm ends; not reported
+	holding    string // see largestHolding.describe; not reported
 
 	budget, backlog uint64 // see Watermarks; both are 0 if they are not reported
 }
@@ -79,7 +80,7 @@ func (w *Watermarks) measure(t *usageRates, was Resources, spareDisk bool) (p pr
 	blocked := was&Memory != 0
 	memory, unwritten := t.sample(w, time.Now())
 	if w.MemoryUsed != nil && w.MaxMemory > 0 && p.add(t.memory.last, w.MaxMemory, w.MaxMemory/4, memory, blocked) {
-		p.cause = FullMemory
+		p.cause, p.fullMemory = FullMemory, true
 		p.reason = fmt.Sprintf("messages and other objects use more than %d MiB of memory; free some or give the node more memory",
 			w.MaxMemory>>20)
 	}
