@@ -31,6 +31,7 @@ func (l *leadership) isCounted() bool { return l.ready.Load() && !l.restoring.Lo
 func (i *Inspection) listForCensus(c *census.Broker) {
 	l := i.leadership
 	c.CommitLatency = time.Duration(i.logStats.LastCommit.Load())
+	c.Discards, c.Trash = i.machine.Discards(), new(i.machine.TrashTotals())
 	c.Queues = func(yield func(*census.Queue) bool) {
 		i.censusQueues(yield)
 		c.Interrupted = !l.isCounted()
@@ -69,7 +70,7 @@ func (i *Inspection) censusQueues(yield func(*census.Queue) bool) {
 			row := l.queueRow(info)
 			q = census.Queue{Number: row.Number, Vhost: row.Vhost, Name: row.Name, Consumers: row.Consumers,
 				Bytes: row.MessageBytes, FirstLive: row.FirstLive, Paused: row.Paused, Scheduled: row.Scheduled,
-				Stream: l.queues.Stream(row.Number)}
+				Stream: l.queues.Stream(row.Number), Discards: i.machine.DiscardsOf(row.Number)}
 			if row.Consumers == 0 && row.Held == 0 { // the capacity is 0, so no history is needed
 				q.Traffic, q.Usage = row.values(l.existingDispatcher(q.Number)), i.machine.QueueUsage(q.Number, nil)
 			} else {

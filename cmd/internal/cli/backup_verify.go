@@ -58,6 +58,9 @@ func (c *verifyBackup) Run(ctx context.Context, std Streams) error {
 	t.row("bindings", held.Bindings)
 	t.row("queues", held.Queues)
 	t.row("messages", fmt.Sprintf("%d (%s)", held.Messages, units.FormatSize(held.MessageBytes)))
+	if held.Trashed > 0 {
+		t.row("trashed messages", held.Trashed)
+	}
 	if held.MQTTSessions+held.Retained > 0 {
 		t.row("MQTT sessions", held.MQTTSessions)
 		t.row("retained messages", held.Retained)
@@ -86,6 +89,7 @@ type backupContents struct {
 	Bindings     int       `json:"bindings"`
 	Queues       int       `json:"queues"`
 	Messages     uint64    `json:"messages"`
+	Trashed      uint64    `json:"trashed_messages,omitempty"`
 	MessageBytes uint64    `json:"message_bytes"`
 	MQTTSessions int       `json:"mqtt_sessions"`
 	Retained     int       `json:"retained_messages"`
@@ -113,7 +117,7 @@ func checkBackup(in io.Reader, shown *progress) (*backupContents, error) {
 	return &backupContents{Created: h.Created, Release: h.Release, Cluster: h.Cluster, Node: h.Node, Index: s.Index,
 		StateHash: fmt.Sprintf("%016x", s.Hash), FeatureLevel: s.FeatureLevel, Bytes: file.Offset(), Vhosts: s.Vhosts,
 		Users: s.Users, Policies: s.Policies, Parameters: s.Parameters, Exchanges: s.Exchanges, Bindings: s.Bindings,
-		Queues: s.Queues, Messages: s.Messages, MessageBytes: s.MessageBytes,
+		Queues: s.Queues, Messages: s.Messages, MessageBytes: s.MessageBytes, Trashed: s.TrashedMessages,
 		MQTTSessions: s.MQTTSessions, Retained: s.RetainedMessages}, nil
 }
 

@@ -3,16 +3,13 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/client"
-	"github.com/warrenmq/warren/cmd/internal/cli/printable"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
@@ -71,49 +68,8 @@ func (d delayedMessages) explain(ctx context.Context, err error) error {
 	return fmt.Errorf("the leader's release cannot list or delete the %s messages of %s %s; upgrade the cluster", d.adjective, d.kind, d.name)
 }
 
-// each calls visit for the JSON of up to limit matching messages after the first offset, or for all
-// if limit is 0.
-func (d delayedMessages) each(ctx context.Context, f *filter, offset, limit uint64, truncate uint32,
-	visit func(json.RawMessage) error) error {
-	const pageSize = 1000
-	query := url.Values{"header": f.Header, "key": {f.filter().Key}, "truncate": {fmt.Sprint(truncate)}}
-	for next, shown := uint64(1), uint64(0); next != 0 && (limit == 0 || shown < limit); {
-		query.Set("from", fmt.Sprint(next))
-		query.Set("offset", fmt.Sprint(offset))
-		query.Set("limit", fmt.Sprint(pageSize))
-		if limit > 0 {
-			query.Set("limit", fmt.Sprint(min(limit-shown, pageSize)))
-		}
-		var page struct {
-			Messages      []json.RawMessage
-			Next, Skipped uint64
-		}
-		if err := d.api.Get(ctx, d.path()+"?"+query.Encode(), &page); err != nil {
-			return d.explain(ctx, err)
-		}
-		for _, m := range page.Messages {
-			if err := visit(m); err != nil {
-				return err
-			}
-		}
-		next, offset, shown = page.Next, offset-page.Skipped, shown+uint64(len(page.Messages))
-	}
-	return nil
-}
-
-// delayedRow is a delayed message in the management API.
-type delayedRow struct {
-	Sequence   uint64
-	Due        time.Time `json:"not_before"`
-	RoutingKey string    `json:"routing_key"`
-	Bytes      uint64    `json:"payload_bytes"`
-	Encoding   string    `json:"payload_encoding"`
-	Payload    string
-	Properties struct{ Headers map[string]json.RawMessage }
-}
-
 // id returns the text of x-delay-id.
-func (r *delayedRow) id() (text string) {
+func (r *messageRow) id() (text string) {
 	if raw := r.Properties.Headers[client.DelayIDHeader]; json.Unmarshal(raw, &text) != nil {
 		return string(raw)
 	}
@@ -126,20 +82,11 @@ func (d delayedMessages) printTable(ctx context.Context, std Streams, f *filter,
 		first = 1
 	}
 	t := newTable(std.Out, []string{"SEQUENCE", "DUE", "KEY", "ID", "BYTES", "BODY"}[first:]...)
-	err := d.each(ctx, f, offset, limit, 4*previewRunes, func(m json.RawMessage) (err error) {
-		var r delayedRow
-		if err := json.Unmarshal(m, &r); err != nil {
-			return err
-		}
-		body := []byte(r.Payload)
-		if r.Encoding == "base64" {
-			body, err = base64.StdEncoding.DecodeString(r.Payload)
-		}
+	err := messagePages{d.api, d.path(), f, offset, limit}.eachRow(ctx, func(r *messageRow, body []byte) {
 		t.row([]any{r.Sequence, r.Due.Format(time.RFC3339), r.RoutingKey, r.id(), r.Bytes, preview(body)}[first:]...)
-		return err
 	})
 	if err != nil {
-		return err
+		return d.explain(ctx, err)
 	}
 	return t.flush()
 }
@@ -152,10 +99,7 @@ func (p *peek) peekDelayed(ctx context.Context, std Streams) error {
 	case !p.JSON:
 		return d.printTable(ctx, std, &p.filter, p.Offset, p.Limit)
 	}
-	return d.each(ctx, &p.filter, p.Offset, p.Limit, p.Truncate, func(m json.RawMessage) error {
-		_, err := std.Out.Write(append(printable.JSON(m), '\n'))
-		return err
-	})
+	return d.explain(ctx, messagePages{d.api, d.path(), &p.filter, p.Offset, p.Limit}.printJSON(ctx, std.Out, p.Truncate))
 }
 
 // delayedStep is one step of moving or deleting such messages in the management API.

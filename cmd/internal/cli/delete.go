@@ -61,6 +61,7 @@ func (d *deleteQueue) Run(ctx context.Context, std Streams) error {
 		if before == absent && n == 0 {
 			return printLine(std.Out, "virtual host %s has no queue %s; nothing was deleted", d.Vhost, d.Queue)
 		}
+		defer pointToTrash(std.Err)
 		return printLine(std.Out, "deleted queue %s with %d ready messages", d.Queue, n)
 	})
 }
@@ -94,6 +95,9 @@ func (p *purge) Run(ctx context.Context, std Streams) error {
 		if err != nil {
 			return explainStream(err, p.Queue, "from which only retention removes messages: "+
 				"set a policy with max-age or max-length-bytes, or delete the stream")
+		}
+		if n > 0 {
+			defer pointToTrash(std.Err)
 		}
 		return printLine(std.Out, "purged %d messages from queue %s", n, p.Queue)
 	})

@@ -59,6 +59,7 @@ type queueExplanation struct {
 	Consumers  int
 	Age        uint64                     `json:"oldest_ready_age_seconds"`
 	Definition map[string]json.RawMessage `json:"effective_policy_definition"`
+	Discarded  discardCounts
 	Drain      struct {
 		State   string
 		Reasons []struct {
@@ -73,7 +74,7 @@ type queueExplanation struct {
 }
 
 const explainedColumns = "state,messages_ready,messages_unacknowledged,consumers,oldest_ready_age_seconds," +
-	"messages_scheduled,effective_policy_definition,drain," + policyColumns
+	"messages_scheduled,effective_policy_definition,drain,discarded," + policyColumns
 
 // longWait is the age from which a message's wait is worth mentioning.
 const longWait = time.Minute
@@ -88,7 +89,7 @@ type fairKeys struct {
 	}
 }
 
-// Run prints why the queue's messages wait.
+// Run prints why the queue's messages wait or are discarded.
 func (e *explainCommand) Run(ctx context.Context, std Streams) error {
 	api, path, err := e.connectToQueue(ctx, e.Queue)
 	if err != nil {
@@ -107,7 +108,8 @@ func (e *explainCommand) Run(ctx context.Context, std Streams) error {
 	if err := json.Unmarshal(encoded, &q); err != nil {
 		return err
 	}
-	return cmp.Or(q.printSummary(std.Out, e.Queue), q.printPolicies(std.Out), q.printReasons(std.Out), q.Drain.Keys.print(std.Out))
+	return cmp.Or(q.printSummary(std.Out, e.Queue), q.printPolicies(std.Out), q.printReasons(std.Out),
+		q.Discarded.print(std.Out), q.Drain.Keys.print(std.Out))
 }
 
 func (q *queueExplanation) printSummary(out io.Writer, name string) error {

@@ -121,6 +121,11 @@ warren delete messages --delayed shop --key 'order.*' --dry-run`,
 	"delete permission":       `warren delete permission test-user --vhost staging`,
 	"delete topic-permission": `warren delete topic-permission test-user shop`,
 
+	"trash list":    `warren trash list`,
+	"trash peek":    `warren trash peek test-orders`,
+	"trash restore": `warren trash restore test-orders --limit 100`,
+	"trash delete":  `warren trash delete test-orders --all`,
+
 	"cursors list":   `warren cursors list events`,
 	"cursors reset":  `warren cursors reset events test-reader 90m`,
 	"cursors delete": `warren cursors delete events test-reader`,

@@ -42,10 +42,11 @@ type commands struct {
 	Move    move         `cmd:"" group:"messages" destructive:"" help:"Move messages to another queue or an exchange."`
 	Redrive redrive      `cmd:"" group:"messages" destructive:"" help:"Move the messages of a dead-letter queue back to the queues that first dead-lettered them."`
 	Purge   purge        `cmd:"" group:"messages" destructive:"" help:"Delete all messages that wait for delivery in a queue."`
+	Trash   trashCommand `cmd:"" group:"messages" destructive:"" help:"List, restore or delete the messages that a purge, a deletion or a delivery limit has removed."`
 
 	Pause   pauseCommand   `cmd:"" group:"messages" destructive:"" help:"Stop a queue's deliveries. It still accepts messages, and its consumers stay connected."`
 	Resume  resumeCommand  `cmd:"" group:"messages" destructive:"" help:"Continue the deliveries of a paused queue."`
-	Explain explainCommand `cmd:"" group:"messages" help:"Show why a queue's messages wait, and the largest keys of its fair-key."`
+	Explain explainCommand `cmd:"" group:"messages" help:"Show why a queue's messages wait or are discarded, and the largest keys of its fair-key."`
 
 	List       list              `cmd:"" group:"objects" help:"List queues, exchanges and other objects."`
 	Declare    declare           `cmd:"" group:"objects" help:"Create an exchange, queue, stream or virtual host unless an identical one exists."`

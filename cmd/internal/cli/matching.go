@@ -144,6 +144,9 @@ func (s *queueSelection) changeMatching(ctx context.Context, std Streams, a queu
 			return err
 		}
 	}
+	if a.removes() {
+		defer pointToTrash(std.Err)
+	}
 	return a.report(std, queues, a.apply(ctx, api, s.Vhost, queues))
 }
 

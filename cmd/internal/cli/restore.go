@@ -177,6 +177,9 @@ func noteRemovals(w io.Writer, r adminapi.Restored) {
 		warn(w, fmt.Sprintf("%d messages of exclusive queues were not restored, because those queues end with their "+
 			"connections; to get them, restore such a queue with --queue and --into", r.Exclusive))
 	}
+	if r.DiscardedTrash > 0 {
+		warn(w, fmt.Sprintf("the restore has discarded the %d messages in this cluster's own trash", r.DiscardedTrash))
+	}
 	h := r.Hold
 	if h == nil {
 		warn(w, "below feature level 21, the cluster deletes unused queues and trims streams without waiting for "+

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"reflect"
 	"strings"
+	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 	"github.com/warrenmq/warren/fsm"
@@ -19,6 +20,8 @@ type setVhost struct {
 	DefaultQueueType *string `enum:"classic,quorum,stream,none" placeholder:"TYPE" help:"Type of new queues that are declared without x-queue-type: classic, quorum, stream or none."`
 	DelayHeader      *string `enum:"any-exchange,delayed-exchanges" placeholder:"WHERE" help:"Where the x-delay header acts: any-exchange, or delayed-exchanges for x-delayed-message exchanges only."`
 	Protected        *bool   `negatable:"" help:"Refuse to delete the virtual host; --no-protected allows it again."`
+
+	Trash *time.Duration `placeholder:"TIME" help:"How long purged and deleted messages stay restorable (default: 24h). It also applies to those in the trash already, so 0 deletes them and turns the trash off."`
 }
 
 // vhostSettings holds the settings in a vhost's JSON. A PUT keeps those that are omitted.
@@ -28,12 +31,16 @@ type vhostSettings struct {
 	DefaultQueueType string   `json:"default_queue_type,omitempty"`
 	DelayHeader      *string  `json:"delay_header,omitempty"`
 	Protected        *bool    `json:"protected_from_deletion,omitempty"`
+	Trash            *int64   `json:"trash_ms,omitempty"`
 }
 
 // Run creates the virtual host if it is missing, and changes the settings that the flags give.
 func (s *setVhost) Run(ctx context.Context, std Streams) error {
 	if s.Name == "" {
 		return usageErrorf("the name of the virtual host is empty")
+	}
+	if s.Trash != nil && (*s.Trash < 0 || *s.Trash > 0 && *s.Trash < time.Second || s.Trash.Milliseconds() > fsm.MaxTrashTime) {
+		return usageErrorf("--trash %v: must be 0, or between a second and ten years", *s.Trash)
 	}
 	api, err := s.admin(ctx)
 	if err != nil {
@@ -64,6 +71,9 @@ func (s *setVhost) Run(ctx context.Context, std Streams) error {
 		return fmt.Errorf("the default queue type of virtual host %s was not stored: streams need feature level %d; "+
 			"upgrade every node and unset --max-feature-level", s.Name, fsm.LevelStreams)
 	}
+	if wanted.Trash != nil && after.Trash == nil { // earlier releases ignore the key
+		return fmt.Errorf("--trash was not stored: it needs feature level %d; upgrade every node", fsm.LevelTrash)
+	}
 	// The API reports classic for a vhost without a default type too, which hides that change.
 	hidden := s.DefaultQueueType != nil && after.DefaultQueueType == "classic"
 	if done == "set" && !hidden && reflect.DeepEqual(before, after) {
@@ -76,6 +86,9 @@ func (s *setVhost) Run(ctx context.Context, std Streams) error {
 func (s *setVhost) merge(current vhostSettings) vhostSettings {
 	v := vhostSettings{Description: current.Description, Tags: current.Tags,
 		DelayHeader: s.DelayHeader, Protected: s.Protected}
+	if s.Trash != nil {
+		v.Trash = new(s.Trash.Milliseconds())
+	}
 	if s.Description != nil {
 		v.Description = *s.Description
 	}

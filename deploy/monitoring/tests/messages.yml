@@ -245,6 +245,30 @@ tests:
               runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-dropped
       - {alertname: WarrenMessagesDropped, eval_time: 20m, exp_alerts: []}
 
+  - name: cluster a discards a message at a delivery limit, while b and RabbitMQ are not reported
+    interval: 1m
+    input_series:
+      - series: rabbitmq_global_messages_dead_lettered_delivery_limit_total{warren_cluster="a", job="warren", instance="a1", dead_letter_strategy="disabled"}
+        values: 0x4 1x20
+      - series: rabbitmq_global_messages_dead_lettered_delivery_limit_total{warren_cluster="b", job="warren", instance="b1", dead_letter_strategy="at_most_once"}
+        values: 0x4 1x20
+      - series: rabbitmq_global_messages_dead_lettered_delivery_limit_total{job="rabbitmq", instance="r1", dead_letter_strategy="disabled"}
+        values: 0x4 1x20
+      - series: warren_build_info{warren_cluster="a", job="warren", instance="a1"}
+        values: 1x25
+      - series: warren_build_info{warren_cluster="b", job="warren", instance="b1"}
+        values: 1x25
+    alert_rule_test:
+      - alertname: WarrenDeliveryLimitDiscards
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, warren_cluster: a}
+            exp_annotations:
+              summary: Warren cluster a discards messages at a delivery limit
+              description: Messages failed too often in a queue without a dead-letter exchange. The trash may still have them.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-exceed-a-delivery-limit
+      - {alertname: WarrenDeliveryLimitDiscards, eval_time: 20m, exp_alerts: []}
+
   - name: a link of cluster a keeps failing, and one of b has only just failed
     interval: 1m
     input_series:

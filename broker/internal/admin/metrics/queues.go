@@ -165,6 +165,7 @@ func (s *scrape) queues(ctx context.Context, c *census.Broker, r *rankings, limi
 		others, streams := splitStreams(list)
 		writeEach(s, perQueueGauges, others, "vhost", "queue")
 		writeEach(s, perQueueCounters, trafficOf(others, queueTraffic), "vhost", "queue")
+		s.queueDiscards(list)
 		s.streams(c, &sums.streams, streams, &r.cursors, limit)
 	}
 	if s.endpoint == aggregated {

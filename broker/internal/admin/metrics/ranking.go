@@ -64,7 +64,7 @@ func backlog(q *census.Queue) uint64 {
 func (r *ranking) top(now time.Time, queues iter.Seq[*census.Queue], wanted func(vhost string) bool,
 	limit int) (chosen []*census.Queue, omitted int) {
 	return highest(r, now, queues, limit, func(q *census.Queue) rank {
-		size := backlog(q)
+		size := backlog(q) + discardRank(q, now)
 		if q.Consumers > 0 {
 			size += uint64(q.Consumers) + uint64(q.Age/time.Second)
 		}

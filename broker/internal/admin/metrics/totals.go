@@ -74,6 +74,7 @@ func (s *scrape) totals(c *census.Broker) {
 		}
 	}
 	s.deaths(&c.Deaths)
+	s.discards(c)
 }
 
 // protocol writes the global metrics of one protocol.

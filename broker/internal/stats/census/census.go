@@ -31,6 +31,10 @@ type Broker struct {
 	Churn  fsm.QueueChurn
 	Deaths fsm.Deaths
 
+	// These are the leader's counts of the whole cluster, since it loaded its state.
+	Discards []fsm.DiscardCount
+	Trash    *fsm.TrashTotals // nil unless this node is the leader
+
 	CommitLatency time.Duration // of the latest log entry; 0 unless this node is the leader
 
 	// Queues measures the queues one by one; each is valid until the next. It is nil unless this node
@@ -85,7 +89,8 @@ type Queue struct {
 	Usage       fsm.QueueUsage
 	Capacity    float64       // share of the recent time in which a consumer could take a message
 	Age         time.Duration // of the oldest ready message
-	Stream      *Stream       // nil unless the queue is a stream
+	Discards    []fsm.DiscardCount
+	Stream      *Stream // nil unless the queue is a stream
 }
 
 // Messages returns the number of ready and unacknowledged messages.

@@ -123,6 +123,8 @@ type Restored struct {
 	Expired   *int   `json:"expired"`            // nil from earlier releases
 	Hold      *Hold  `json:"hold"`               // nil if the cluster cannot hold messages for their consumers
 	Exclusive uint64 `json:"exclusive_messages"` // dropped with their queues, and not in Messages
+
+	DiscardedTrash uint64 `json:"discarded_trash"` // messages that were in the cluster's own trash
 }
 
 // Hold describes what the end of a restore's hold removes. Removals lists the largest of the

@@ -305,6 +305,19 @@ groups:
           description: Dead letters or delayed messages matched no binding in the last 10 minutes, and are lost.
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-dropped
 
+      - alert: WarrenDeliveryLimitDiscards
+        # Fires when a queue without a dead-letter exchange discarded a message at its delivery limit in the last 10 minutes.
+        expr: |-
+          sum by (warren_cluster) (
+            increase(rabbitmq_global_messages_dead_lettered_delivery_limit_total{dead_letter_strategy="disabled"}[10m])
+            and on (job, instance) warren_build_info
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Warren cluster {{ $labels.warren_cluster }} discards messages at a delivery limit
+          description: Messages failed too often in a queue without a dead-letter exchange. The trash may still have them.
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-exceed-a-delivery-limit
+
       - alert: WarrenFederationLinkDown
         # Fires when a federation link is not running.
         expr: |-
