@@ -36,10 +36,14 @@ type loggedNode struct {
 }
 
 // openLogged restores the newest snapshot and replays the log.
-func openLogged(fs vfs.FS) (n *loggedNode, err error) {
+func openLogged(fs vfs.FS) (*loggedNode, error) { return openLoggedWith(fs, Options{}) }
+
+// openLoggedWith is openLogged with options for the machine's memory.
+func openLoggedWith(fs vfs.FS, o Options) (n *loggedNode, err error) {
 	n = &loggedNode{fs: fs}
-	n.Machine = New(Options{Files: fs, Dir: "/messages", CollectRecords: 20, OnFatal: func(error) {},
-		Room: func() (int64, bool) { return cmp.Or(n.space, 1<<40), n.space > 0 }})
+	o.Files, o.Dir, o.CollectRecords, o.OnFatal = fs, "/messages", 20, func(error) {}
+	o.Room = func() (int64, bool) { return cmp.Or(n.space, 1<<40), n.space > 0 }
+	n.Machine = New(o)
 	if n.snapshots, err = snapshotstore.New(fs, "/snapshots", 2, nil); err != nil {
 		return nil, err
 	}
