@@ -70,7 +70,10 @@ func (i *Inspection) censusQueues(yield func(*census.Queue) bool) {
 			row := l.queueRow(info)
 			q = census.Queue{Number: row.Number, Vhost: row.Vhost, Name: row.Name, Consumers: row.Consumers,
 				Bytes: row.MessageBytes, FirstLive: row.FirstLive, Paused: row.Paused, Scheduled: row.Scheduled,
-				Stream: l.queues.Stream(row.Number), Discards: i.machine.DiscardsOf(row.Number)}
+				Stream: l.queues.Stream(row.Number)}
+			if counts := i.machine.DiscardsOf(row.Number); counts != nil {
+				q.Discards = new(counts)
+			}
 			if row.Consumers == 0 && row.Held == 0 { // the capacity is 0, so no history is needed
 				q.Traffic, q.Usage = row.values(l.existingDispatcher(q.Number)), i.machine.QueueUsage(q.Number, nil)
 			} else {

@@ -46,10 +46,17 @@ func (s *scrape) discards(c *census.Broker) {
 	writeOne(s, trashGauges, c.Trash)
 }
 
+func discardsOf(q *census.Queue) []fsm.DiscardCount {
+	if q.Discards == nil {
+		return nil
+	}
+	return *q.Discards
+}
+
 func (s *scrape) queueDiscards(queues []labelled[queue]) {
 	write, _ := s.metric(perQueueDiscarded, "vhost", "queue", "reason")
 	for _, q := range queues {
-		for _, d := range q.object.Discards {
+		for _, d := range discardsOf(q.object) {
 			write(float64(d.Messages), q.values[0], q.values[1], d.Reason)
 		}
 	}
@@ -60,7 +67,7 @@ const maxDiscardRank = 1000
 
 // discardRank keeps a queue visible that is short because it discards its messages.
 func discardRank(q *queue, now time.Time) (n uint64) {
-	for _, d := range q.Discards {
+	for _, d := range discardsOf(q) {
 		if q.Stream == nil && now.Sub(time.UnixMilli(d.Last)) < rankRetention {
 			n += d.Messages
 		}

@@ -87,10 +87,10 @@ type Queue struct {
 	FirstLive   uint64 // sequence of the oldest message
 	Traffic     traffic.Values
 	Usage       fsm.QueueUsage
-	Capacity    float64       // share of the recent time in which a consumer could take a message
-	Age         time.Duration // of the oldest ready message
-	Discards    []fsm.DiscardCount
-	Stream      *Stream // nil unless the queue is a stream
+	Capacity    float64             // share of the recent time in which a consumer could take a message
+	Age         time.Duration       // of the oldest ready message
+	Discards    *[]fsm.DiscardCount // nil if there are none; a slice would make Queue incomparable
+	Stream      *Stream             // nil unless the queue is a stream
 }
 
 // Messages returns the number of ready and unacknowledged messages.
