@@ -130,6 +130,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkVhostSetup(t, n.Machine(), level)
 	checkWorkQueues(t, n, level)
 	checkScheduled(t, n, level)
+	checkTrash(t, n, level)
 	checkRestoredBodies(t, n, level)
 	if level >= levelRandomExchange {
 		n.inEachVhost(t, checkRandom)

@@ -108,6 +108,7 @@ func testRestore(t *testing.T, name string, v variant) {
 	checkAnnotations(t, n, level)
 	checkRequeues(t, n, level)
 	checkUnseen(t, n, level)
+	checkTrash(t, n, level)
 	checkRestoredBodies(t, n, level)
 	if level >= levelRandomExchange {
 		n.inEachVhost(t, checkRandom)
