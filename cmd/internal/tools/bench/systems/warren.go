@@ -192,13 +192,14 @@ func (c *Cluster) request(ctx context.Context, node int, method, path, body stri
 		return "", err
 	}
 	request.Header.Set("Content-Type", "application/json")
+	request.SetBasicAuth("guest", "guest")
 	response, err := adminapi.Direct(request, nil)
 	if err != nil {
 		return "", err
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	if err == nil && response.StatusCode != http.StatusOK {
+	if err == nil && response.StatusCode != http.StatusOK && response.StatusCode != http.StatusNoContent {
 		err = fmt.Errorf("%s %s: %s: %s", method, path, response.Status, text)
 	}
 	return string(text), err

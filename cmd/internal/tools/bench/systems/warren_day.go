@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
@@ -25,6 +27,16 @@ func (c *Cluster) Backup(ctx context.Context, node int) error {
 		return fmt.Errorf("warren backup: %w: %s", err, bytes.TrimSpace(messages.Bytes()))
 	}
 	return nil
+}
+
+// ShortenTrash implements bench.DayCluster.
+func (c *Cluster) ShortenTrash(ctx context.Context, leader int) error {
+	const path = "/api/vhosts/%2F"
+	vhost, err := c.request(ctx, leader, http.MethodGet, path, "")
+	if err == nil && strings.Contains(vhost, `"trash_ms"`) {
+		_, err = c.request(ctx, leader, http.MethodPut, path, `{"trash_ms": 1000}`)
+	}
+	return err
 }
 
 // awaitInstall waits until a Warren node that has just started has applied what the others had
