@@ -38,9 +38,19 @@ func (c *call) discards() error {
 	}
 	var top []row
 	since, queues := time.Now().Add(-discardPeriod).UnixMilli(), 0
-	for _, v := range c.inspection.Vhosts() {
+	vhosts := c.inspection.Vhosts()
+	if len(c.args) > 0 {
+		v, err := c.lookupVhost(c.args[0])
+		if err != nil {
+			return err
+		}
+		vhosts = []fsm.VhostInfo{v}
+	}
+	for _, v := range vhosts {
 		c.inspection.ScanDiscards(v, func(q fsm.QueueDiscards) {
-			q.Discards = slices.DeleteFunc(q.Discards, func(d fsm.DiscardCount) bool { return d.Last < since })
+			q.Discards = slices.DeleteFunc(q.Discards, func(d fsm.DiscardCount) bool {
+				return d.Last < since || d.Reason == "retention" // every stream would be listed
+			})
 			r := row{QueueDiscards: q, vhost: v.Name}
 			for _, d := range q.Discards {
 				r.messages += d.Messages

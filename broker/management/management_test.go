@@ -420,8 +420,8 @@ func TestOverviewAndHealth(t *testing.T) {
 		{"GET", "/api/health/checks/node-is-quorum-critical", "", 200, "single node cluster"},
 		{"GET", "/healthz/live", "", 200, "live"},
 	})
-	if o := n.object("/api/queues/%2F/aliveness-test"); o["messages"] != 0.0 || o["durable"] != false {
-		t.Errorf("want an empty transient queue after the aliveness test, got %v", o)
+	if o := n.object("/api/queues/%2F/aliveness-test"); o["messages"] != 0.0 || o["durable"] != false || o["discarded"] != nil {
+		t.Errorf("want an empty transient queue without discards after the aliveness test, got %v", o)
 	}
 }
 

@@ -3,6 +3,7 @@ package management_test
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/test/webtest"
 )
@@ -82,7 +83,7 @@ func refill(m *matrix) { m.publish("vhome", "vhome-q") }
 
 // entries lists the matrix's requests. Every route needs at least one.
 var entries = slices.Concat(objectEntries, clusterEntries, definitionsEntries, settingsEntries, shovelEntries,
-	federationEntries, backupEntries, traceEntries, cursorEntries, mqttEntries, delayedEntries)
+	federationEntries, backupEntries, traceEntries, cursorEntries, mqttEntries, delayedEntries, trashEntries)
 
 var objectEntries = []entry{
 	read("overview", "overview", tagged, "Warren"),
@@ -96,7 +97,7 @@ var objectEntries = []entry{
 	read("nodes", "nodes", monitors, "warren@n2"),
 	read("nodes/{}", "nodes/warren@n1", monitors, "warren@n1"),
 	{route: "GET aliveness-test/{}", path: "aliveness-test/vhome", allowed: may("cwr"), status: 200,
-		prepare: func(*matrix) {}},
+		prepare: func(*matrix) { advance(time.Second) }}, // until unused delivery marks are withdrawn
 	read("health/checks/alarms", "health/checks/alarms", tagged, "ok"),
 	read("health/checks/local-alarms", "health/checks/local-alarms", tagged, "ok"),
 	read("health/checks/virtual-hosts", "health/checks/virtual-hosts", tagged, "ok"),

@@ -85,10 +85,11 @@ func (p persona) hidden(e *entry) (texts []string) {
 type matrix struct {
 	*world
 	strangers map[string]*broker.Session // by vhost
+	trashID   string                     // of the newest entry; see purgeOne
 }
 
 func newMatrix(w *world) *matrix {
-	m := &matrix{w, map[string]*broker.Session{}}
+	m := &matrix{world: w, strangers: map[string]*broker.Session{}}
 	for _, v := range []string{"vhome", "vother", "vsecret"} {
 		for _, path := range []string{"vhosts/V", "queues/V/V-q", "queues/V/V-held", "queues/V/V-moved",
 			"exchanges/V/V-x", "exchanges/V/V-y"} {
@@ -159,7 +160,7 @@ func (m *matrix) activity() activity {
 func (m *matrix) try(via string, client webtest.Client, p persona, e *entry) {
 	method, _, _ := strings.Cut(e.route, " ")
 	before := m.activity()
-	got := client.As(p.name()).Do(method, "/api/"+e.path, e.body)
+	got := client.As(p.name()).Do(method, "/api/"+strings.Replace(e.path, trashID, m.trashID, 1), e.body)
 	changed := m.activity() != before
 	fail := func(problem string, detail any) {
 		m.t.Errorf("%s %s as %s via the %s: %s %v; response: %d %.300s",

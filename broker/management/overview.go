@@ -63,7 +63,7 @@ func (c *call) clusterName() error { return c.ok(object{"name": c.Broker.Cluster
 // alivenessQueue is the queue that the aliveness test uses.
 const alivenessQueue = "aliveness-test"
 
-// aliveness declares a test queue, publishes a message to it, waits for the confirm and purges it.
+// aliveness declares a test queue, publishes a message to it, waits for the confirm and takes a message.
 func (c *call) aliveness() error {
 	v, err := c.lookupVhost(c.args[0])
 	if err != nil {
@@ -80,7 +80,19 @@ func (c *call) aliveness() error {
 		if r.Code != fsm.OK || r.Routed != 1 {
 			return errNotAlive
 		}
-		_, err = s.Purge(c.ctx, alivenessQueue)
+		ch, err := s.Channel(1)
+		if err != nil {
+			return err
+		}
+		// A purge would count as a discard. It only limits what failed tests or a pause leave behind.
+		var tag, left uint64
+		found, err := ch.Get(c.ctx, alivenessQueue, false, func(d *broker.Delivery, ready uint64) { tag, left = d.Tag, ready })
+		if found {
+			c.settle(ch, fsm.Acknowledge, tag, tag)
+		}
+		if err == nil && (!found || left > maxAlivenessLeft) {
+			_, err = s.Purge(c.ctx, alivenessQueue)
+		}
 		return err
 	})
 	if err != nil {
@@ -89,5 +101,8 @@ func (c *call) aliveness() error {
 	}
 	return c.ok(object{"status": "ok"})
 }
+
+// maxAlivenessLeft is how many messages of other tests, which may run at the same time, a test leaves.
+const maxAlivenessLeft = 10
 
 var errNotAlive = &httpError{http.StatusServiceUnavailable, errorBody{"failed", "the aliveness test could not publish a message; see the node's log"}}

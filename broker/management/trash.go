@@ -22,6 +22,7 @@ var (
 func trashRoutes() []route {
 	return []route{
 		{get, "discards", anyTag, (*call).discards},
+		{get, "discards/{vhost}", anyTag, (*call).discards},
 		{get, "trash", administrator, (*call).trash},
 		{get, "trash/{vhost}", administrator, (*call).trash},
 		{get, "trash/{vhost}/{id}", administrator, (*call).trashEntry},
@@ -125,11 +126,15 @@ func (c *call) restoreTrash() error {
 	}
 	return c.withSession(v.Name, func(s *broker.Session) error {
 		got, err := s.Move(c.ctx, m)
-		if err == nil {
-			_, e, err = c.lookupTrash()
-		}
-		if err != nil {
+		if err != nil && !isNotFound(err) {
 			return err
+		}
+		_, e, gone := c.lookupTrash()
+		if gone != nil {
+			return gone
+		} else if err != nil {
+			return &httpError{http.StatusNotFound, errorBody{"not_found",
+				fmt.Sprintf("no queue '%s' in vhost '%s'; declare it, or name another with the key to", m.To, v.Name)}}
 		}
 		o := object{"restored": got.Moved, "kept": got.Kept, "next": got.Next, "upto": got.Upto, "entry": trashObject(&e)}
 		if m.Limit > 0 {

@@ -171,6 +171,8 @@ var brokerOpcodes = map[string]string{
 	"FinishRestore":       "only over HTTP; see the matrix in broker/management",
 	"ReleaseLinks":        "only over HTTP; see the matrix in broker/management",
 	"PutVhostSettings":    "only over HTTP; see the matrix in broker/management",
+	"PutTrashTime":        "only over HTTP; see the matrix in broker/management",
+	"DeleteTrash":         "only over HTTP; see the matrix in broker/management",
 	"PutParameter":        "only over HTTP; see the matrix in broker/management",
 	"PutShovel":           "only over HTTP; see the matrix in broker/management",
 	"DeleteCorrupt":       "needs a corrupt file; see TestFlippedBitIsDeletedOnlyWithReadPermission",

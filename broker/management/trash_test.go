@@ -1,0 +1,81 @@
+package management_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/fsm"
+)
+
+// purge publishes that many messages to the queue q of the vhost v, and purges them.
+func (w *world) purge(messages int) {
+	w.root.Must("PUT", "/api/vhosts/v", "")
+	w.root.Must("PUT", "/api/queues/v/q", `{"durable":true}`)
+	for range messages {
+		w.publish("v", "q")
+	}
+	w.root.Must("DELETE", "/api/queues/v/q/contents", "")
+}
+
+func TestTrashRefusesBadRequestsAndKeepsItsMessages(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.purge(3)
+		const entry, restore = "/api/trash/v/1", "/api/trash/v/1/restore"
+		w.stepsThroughFollower([]step{
+			{"GET", "/api/trash/none", "", 404, ""},
+			{"GET", "/api/trash/v/one", "", 400, "is a number"},
+			{"POST", "/api/trash/v/2/restore", "{}", 404, "no entry 2"},
+			{"DELETE", "/api/trash/%2F/1", "", 404, "no entry 1"},
+			{"POST", restore, `{"to":"missing"}`, 404, "missing"},
+			{"POST", restore, `{"to":""}`, 400, "must not be empty"},
+			{"POST", restore, `{"evict":true}`, 400, "evict"},
+			{"POST", restore, `{"limit":-1}`, 400, "limit"},
+			{"GET", entry, "", 200, `"messages":3`},
+
+			{"PUT", "/api/queues/v/short", `{"durable":true,"arguments":{"x-max-length":1}}`, 201, ""},
+			{"POST", restore, `{"to":"short"}`, 200, "QUEUE_FULL"},
+			{"GET", entry, "", 200, `"messages":2`},
+			{"POST", restore, `{"limit":1}`, 200, `"restored":1`},
+			{"DELETE", entry, "", 200, `{"deleted":1}`},
+			{"GET", "/api/trash", "", 200, "[]"},
+			{"GET", "/api/queues/v/q", "", 200, `"messages":1`},
+			{"GET", "/api/discards", "", 200, `"messages":3,"reason":"purged"`},
+		})
+		if w.log.Count("trash.delete", "user="+webtest.Root, "name=q", "messages=1") != 1 || w.log.Count("trash.restore", "name=q") < 2 {
+			t.Errorf("the audit log lacks a record:\n%s", w.log.String())
+		}
+	})
+}
+
+func TestTrashTime(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.purge(1)
+		w.stepsThroughFollower([]step{
+			{"GET", "/api/vhosts/v", "", 200, `"trash_ms":86400000`},
+			{"PUT", "/api/vhosts/v", `{"trash_ms":-5}`, 400, "trash_ms"},
+			{"POST", "/api/definitions", `{"vhosts":[{"name":"v","trash_ms":"soon"}]}`, 400, "trash_ms"},
+			{"POST", "/api/definitions", `{"vhosts":[{"name":"v","trash_ms":60000}]}`, 204, ""},
+			{"POST", "/api/definitions", `{"vhosts":[{"name":"v"}]}`, 204, ""},
+			{"PUT", "/api/vhosts/v", "", 204, ""},
+			{"GET", "/api/definitions", "", 200, `"trash_ms":60000`},
+		})
+		advance(55 * time.Second)
+		w.root.Expect("GET", "/api/trash/v/1", "", 200, `"messages":1`)
+		advance(7 * time.Second)
+		w.root.Expect("GET", "/api/trash/v/1", "", 404, "it may have ended")
+		w.root.Expect("GET", "/metrics", "", 200, `warren_trash_deleted_messages_total{cause="ended"} 1`)
+	})
+}
+
+func TestNothingIsKeptBelowTheLevelOfTheTrash(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.purge(2)
+		w.stepsThroughFollower([]step{
+			{"GET", "/api/trash", "", 200, "[]"},
+			{"PUT", "/api/vhosts/v", `{"trash_ms":0}`, 400, "needs feature level"},
+			{"GET", "/api/queues/v/q", "", 200, `"messages":2,"reason":"purged"`},
+		})
+	}, func(c *server.Config) { c.Cluster.MaxFeatureLevel = new(uint16(fsm.LevelTrash - 1)) })
+}
