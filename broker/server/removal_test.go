@@ -100,7 +100,7 @@ func (r *removingCluster) expectSteps() {
 func TestMetricShowsRemovedFiles(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		r := startRemoving(t)
-		r.fill(amqptest.Quorum("q"), largeBodies("q")).Call(&amqp091.QueuePurge{Queue: "q"})
+		r.purgeForGood(r.fill(amqptest.Quorum("q"), largeBodies("q")))
 		r.snapshot()
 		if !r.waits() {
 			t.Error("no removed bytes wait after a purge")
@@ -122,7 +122,7 @@ func TestBackupContinuesWhileItsFilesAreRemoved(t *testing.T) {
 		_, err := io.CopyN(&file, in, 1<<20)
 		succeed(t, err)
 
-		ch.Call(&amqp091.QueuePurge{Queue: "q"})
+		r.purgeForGood(ch)
 		r.snapshot()
 		r.awaitFreed()
 		_, err = io.Copy(&file, in)
@@ -142,7 +142,7 @@ func TestSnapshotTransferContinuesWhileItsFilesAreRemoved(t *testing.T) {
 		away := r.Followers()[0]
 		away.Stop()
 		ch := r.fill(amqptest.Quorum("q"), largeBodies("passing"))
-		ch.Call(&amqp091.QueuePurge{Queue: "q"})
+		r.purgeForGood(ch)
 		r.client.Fill("q", largeBodies("sent")...)
 		r.snapshot()
 		r.awaitFreed()
@@ -151,7 +151,7 @@ func TestSnapshotTransferContinuesWhileItsFilesAreRemoved(t *testing.T) {
 		r.Await("the transfer", func() bool { return r.log.Count(sentSnapshot) > 0 })
 		<-time.After(time.Second)
 
-		ch.Call(&amqp091.QueuePurge{Queue: "q"})
+		r.purgeForGood(ch)
 		r.snapshot()
 		r.awaitFreed()
 		if away.Node().Stats().SnapshotIndex > 0 {

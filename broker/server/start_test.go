@@ -13,7 +13,6 @@ import (
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/fsm/store/vfs/vfstest"
-	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // A disk error during startup must give the same exit status as one at run time.
@@ -58,7 +57,7 @@ func TestRestartFreesWhatOnlyTheOlderSnapshotHolds(t *testing.T) {
 		ch := nodes.dial(n).Channel(1)
 		ch.Put("", ch.Queue("q"), strings.Repeat("x", 512<<10))
 		nodes.Await("a linked segment", linked)
-		ch.Call(&amqp091.QueuePurge{Queue: "q"})
+		nodes.purgeForGood(ch)
 		if err := n.Node().Snapshot(); err != nil || !linked() {
 			t.Fatalf("the older snapshot should still link the segment: %v", err)
 		}
