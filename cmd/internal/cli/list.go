@@ -32,6 +32,7 @@ type list struct {
 	Connections listConnections `cmd:"" help:"List client connections to all virtual hosts, or to the one in --vhost."`
 	Channels    listChannels    `cmd:"" help:"List the channels of all virtual hosts, or of the one in --vhost."`
 	Shovels     listShovels     `cmd:"" help:"List shovels with their status."`
+	Discards    listDiscards    `cmd:"" help:"List the ten queues that discard the most messages, in all virtual hosts or in the one in --vhost."`
 	Policies    listPolicies    `cmd:"" help:"List policies."`
 	Limits      listLimits      `cmd:"" help:"List virtual host and user limits."`
 

@@ -1,9 +1,17 @@
 package cli
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"time"
+
+	"github.com/alecthomas/kong"
+
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
 )
 
 // discardMeanings describes the reasons of docs/operate/discards.md that a queue can outlive.
@@ -39,6 +47,56 @@ func (counts discardCounts) print(out io.Writer) error {
 	t := newTable(out, "DISCARDED", "MESSAGES", "FIRST", "LAST", "MEANING")
 	for _, d := range counts {
 		t.row(d.Reason, d.Messages, ago(d.First), ago(d.Last), discardMeanings[d.Reason])
+	}
+	return t.flush()
+}
+
+type listDiscards struct {
+	adminTarget
+	JSON bool `name:"json" help:"Print JSON instead of a table, with the counts of the whole cluster."`
+}
+
+// Run lists the queues that discard the most.
+func (l *listDiscards) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	l.tag = "management"
+	api, err := l.admin(ctx)
+	if err != nil {
+		return err
+	}
+	var encoded json.RawMessage
+	all := adminapi.Path("discards")
+	path := all
+	if hasVhostFlag(command) {
+		path = adminapi.Path("discards", l.Vhost)
+	}
+	switch err := api.Get(ctx, path, &encoded); {
+	case adminapi.Status(err) == http.StatusNotFound && api.Get(ctx, all, nil) == nil:
+		return fmt.Errorf("there is no virtual host %s", l.Vhost)
+	case adminapi.Status(err) == http.StatusNotFound:
+		return errors.New("the leader's release does not count discards; upgrade the cluster")
+	case err != nil:
+		return err
+	case l.JSON:
+		return printJSON(std.Out, encoded)
+	}
+	var got struct {
+		Queues []struct {
+			Vhost, Name string
+			Discarded   discardCounts
+		}
+		Count int `json:"queue_count"`
+	}
+	if err := json.Unmarshal(encoded, &got); err != nil {
+		return err
+	}
+	t := newTable(std.Out, "VHOST", "QUEUE", "DISCARDED", "MESSAGES", "FIRST", "LAST", "MEANING")
+	for _, q := range got.Queues {
+		for _, d := range q.Discarded {
+			t.row(q.Vhost, q.Name, d.Reason, d.Messages, ago(d.First), ago(d.Last), discardMeanings[d.Reason])
+		}
+	}
+	if omitted := got.Count - len(got.Queues); omitted > 0 {
+		defer warn(std.Err, fmt.Sprintf("%d more queues have discarded messages; see warren explain QUEUE", omitted))
 	}
 	return t.flush()
 }
