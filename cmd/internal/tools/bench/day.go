@@ -56,12 +56,12 @@ type DayCluster interface {
 	// CatchUp starts a stopped node, and waits until it has caught up with a queue. A Warren node
 	// must need a snapshot for that.
 	CatchUp(ctx context.Context, node int, queue string) error
-	// IsWarren reports whether Backup, ShortenTrash and Metric are supported.
+	// IsWarren reports whether Backup, SetTrashTime and Metric are supported.
 	IsWarren() bool
 	// Backup takes a backup from a node, and discards it.
 	Backup(ctx context.Context, node int) error
-	// ShortenTrash makes the leader end trash entries after a second, if its release has a trash.
-	ShortenTrash(ctx context.Context, leader int) error
+	// SetTrashTime sets how long the trash keeps an entry, if the release has a trash.
+	SetTrashTime(ctx context.Context, leader int, d time.Duration) error
 	Metric(ctx context.Context, node int, series string) (float64, error)
 }
 
@@ -183,7 +183,7 @@ func (d *dayRun) runParts(ctx context.Context) error {
 	poll.Sleep(ctx, clientWarmUp)
 	err := d.measure(ctx, idlePhase, func(*Phase) error { return sleep(ctx, d.o.Duration) })
 	if err == nil && d.cluster.IsWarren() { // the parts measure how space is freed
-		err = d.cluster.ShortenTrash(ctx, d.leader)
+		err = d.cluster.SetTrashTime(ctx, d.leader, time.Second)
 	}
 	for _, part := range dayParts {
 		if err == nil && d.o.Day.selects(part.name) {

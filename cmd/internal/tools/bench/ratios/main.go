@@ -70,6 +70,7 @@ var measurements = map[string]measurement{
 	"resume": {measureResume, 3, 0},
 	"load":   {measureLoad, 5, 2 * time.Second},
 	"churn":  {measureChurn, 5, 500 * time.Millisecond},
+	"trash":  {measureTrash, 5, 4 * time.Second},
 
 	"mqtt":         {measureMQTT, 3, 3 * time.Second},
 	"mqtt-load":    {measureMQTTLoad, 3, 3 * time.Second},
@@ -134,12 +135,12 @@ func run(ctx context.Context, args []string) error {
 		s.placements = placements[i : i+1]
 		return nil
 	})
-	flags.IntVar(&s.backlog, "backlog", 200_000, "load: messages in a workload that has a backlog")
+	flags.IntVar(&s.backlog, "backlog", 200_000, "load, trash: messages in a workload that has a backlog")
 	flags.IntVar(&s.connections, "connections", 10_000, "resume, mqtt, stomp-clients: number of connections")
 	flags.IntVar(&s.subscriptions, "subscriptions", 15_000, "mqtt-subscribe: number of subscriptions")
 	flags.IntVar(&s.fleet, "fleet", 50_000, "subscribers: number of clients in the larger sample")
 	flags.BoolVar(&s.exclusive, "exclusive", false, "resume: give each connection an exclusive queue")
-	flags.IntVar(&s.messages, "messages", 0, "streams, mqtt-stalled: number of messages, instead of the measurement's own")
+	flags.IntVar(&s.messages, "messages", 0, "streams, trash, mqtt-stalled: number of messages, instead of the measurement's own")
 	flags.Func("size", "streams: body size in bytes, instead of the measurement's own; repeatable", func(text string) error {
 		size, err := strconv.ParseUint(text, 10, 24)
 		s.sizes = append(s.sizes, int(size))

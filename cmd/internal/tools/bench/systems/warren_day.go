@@ -29,12 +29,12 @@ func (c *Cluster) Backup(ctx context.Context, node int) error {
 	return nil
 }
 
-// ShortenTrash implements bench.DayCluster.
-func (c *Cluster) ShortenTrash(ctx context.Context, leader int) error {
+// SetTrashTime implements bench.DayCluster.
+func (c *Cluster) SetTrashTime(ctx context.Context, leader int, d time.Duration) error {
 	const path = "/api/vhosts/%2F"
 	vhost, err := c.request(ctx, leader, http.MethodGet, path, "")
 	if err == nil && strings.Contains(vhost, `"trash_ms"`) {
-		_, err = c.request(ctx, leader, http.MethodPut, path, `{"trash_ms": 1000}`)
+		_, err = c.request(ctx, leader, http.MethodPut, path, fmt.Sprintf(`{"trash_ms": %d}`, d.Milliseconds()))
 	}
 	return err
 }
