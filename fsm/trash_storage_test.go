@@ -374,3 +374,32 @@ func TestForgedTrashIsRefused(t *testing.T) {
 		}
 	}
 }
+
+// The head of a queue's index is on the heap until the first snapshot after a purge. The leader checks
+// the bounds before that, and must not delete an entry that will fit.
+func TestTrashMemoryIsJudgedAsAfterTheNextSnapshot(t *testing.T) {
+	const messages, bound = 400_000, 2 << 20
+	for name, c := range map[string]struct {
+		properties []byte
+		fits       bool
+	}{"plain": {[]byte{0, 0}, true}, "with expiry times": {[]byte{1, 0, 7, '9', '9', '9', '9', '9', '9', '9'}, false}} {
+		n := mustOpenLogged(t, vfs.NewMem())
+		q := applyNextEntry(t, 1, 1, append(raiseTo(MaxFeatureLevel()), PutQueue{Vhost: 1, Name: "q", Durable: true}), n.Machine)
+		apply := func(commands ...Command) {
+			applyNextEntry(t, 1, 1, commands, n.Machine)
+			n.index, _ = n.Applied()
+		}
+		for range messages / 1000 {
+			apply(slices.Repeat([]Command{&Publish{Vhost: 1, RoutingKey: "q", Properties: c.properties}}, 1000)...)
+		}
+		must(t, n.snapshot())
+		apply(Purge{Queue: q[len(q)-1].Queue})
+		if excess := n.TrashExcess(1, math.MaxInt64, bound); c.fits && len(excess) > 0 {
+			t.Errorf("%s: before the snapshot, the excess is %v", name, excess)
+		}
+		must(t, n.snapshot())
+		if excess := n.TrashExcess(1, math.MaxInt64, bound); (len(excess) == 0) != c.fits {
+			t.Errorf("%s: after the snapshot, the excess is %v", name, excess)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package msgstore
 
 import (
 	"bytes"
+	"cmp"
 	"path"
 	"slices"
 
@@ -151,12 +152,19 @@ func (p *pager) exceedsHeap(messages int) bool { return p != nil && uint64(messa
 // pageOutQueue moves the packed index chunks of one queue to pages on disk. Its trash keeps no head.
 func (p *pager) pageOutQueue(number uint64, withQueue func(uint64, func(*Queue))) {
 	p.pageOutIndex(0, func(f func(*Queue)) { withQueue(number, f) })
+	var visited uint64 // the version of the trash
 	p.pageOutIndex(p.headMessages, func(f func(*Queue)) {
 		withQueue(number, func(q *Queue) {
 			if q.trash != nil {
+				visited = cmp.Or(visited, q.trash.version)
 				f(q.trash)
 			}
 		})
+	})
+	withQueue(number, func(q *Queue) {
+		if q.trash != nil && q.trash.version == visited {
+			q.trash.unpaged = false
+		}
 	})
 }
 

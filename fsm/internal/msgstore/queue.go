@@ -44,6 +44,7 @@ type Queue struct {
 	viewed     *messagesView // the latest point-in-time view; nil after a change
 	watch      *watch        // nil unless a message is watched
 	trash      *Queue        // nil until a message is trashed; see trash.go
+	unpaged    bool          // of a trash: it has received messages since the pager last visited it
 }
 
 // contribution returns the amount that one message adds to its queue's hash sum.

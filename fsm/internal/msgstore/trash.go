@@ -46,7 +46,7 @@ func (q *Queue) trashPages(b *Batch, pages []levelPage) uint64 {
 		q.trash = &Queue{epoch: firstTrashID, serial: firstTrashID}
 	}
 	t := q.trash
-	t.last, t.viewed = q.last, nil
+	t.last, t.viewed, t.unpaged = q.last, nil, true
 	t.version++
 	q.unclaimPages(pages)
 	t.takeChunks(q, pages)

@@ -133,15 +133,15 @@ func (b *Batch) Clear() {
 // packedSlotBytes is the typical size of a slot in a packed chunk.
 const packedSlotBytes = 10
 
-// Memory estimates the heap that the batch uses once a snapshot has written its messages, and the
-// contents that it uses until then.
+// Memory estimates the heap that the batch uses once a snapshot has written its messages and paged its
+// index, and the contents that it uses until then.
 func (b *Batch) Memory() (index, contents uint64) {
 	t := b.trash
 	if b.sizes.Count == 0 {
 		return 0, 0
 	}
-	if index = t.index; t.unwritten > 0 {
-		index = min(index, uint64(len(t.chunks))*chunkBytes+t.count*packedSlotBytes)
+	if index = t.index; t.unwritten > 0 || t.unpaged && t.count*packedSlotBytes >= defaultPageBytes {
+		index = min(index, uint64(len(t.chunks))*chunkBytes+min(t.count*packedSlotBytes, defaultPageBytes))
 	}
 	share := float64(b.sizes.Count) / float64(t.count)
 	pages := uint64(cap(b.members.pages)) * uint64(unsafe.Sizeof(levelPage{}))
