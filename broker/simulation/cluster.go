@@ -67,6 +67,8 @@ type Cluster struct {
 	traced     int       // the number of nodes on which a test runs traces: 0, 1 or Nodes
 	events     io.Writer // if not nil, receives the event log of the history of Run
 
+	committed *committedLog // if not nil, receives the entries that the nodes apply
+
 	corrupted bool        // Rot has been called
 	levelHeld atomic.Bool // a node has been started with a limit on the feature level
 
@@ -157,6 +159,9 @@ func (c *Cluster) Start(i int) error {
 	p.stop = stop
 	c.timeline.started(p)
 	c.ended.Go(func() { c.timeline.watch(p) })
+	if log := c.committed; log != nil {
+		c.ended.Go(func() { log.follow(ctx, p.server.Node()) })
+	}
 	c.ended.Go(func() {
 		p.err = p.server.Run(ctx)
 		close(p.done)

@@ -23,6 +23,7 @@ type Nemesis struct {
 	lossyNode int            // only this node ever loses data, since earlier corruption can stay undetected
 	Did       map[string]int // number of injected faults, by name
 	annotator annotator
+	samples   map[uint64][]sample // by log index; nil in a run without a ledger
 
 	wrongClock wrongClock
 }
@@ -95,6 +96,9 @@ func (n *Nemesis) Run(ctx context.Context) {
 			}
 		}
 		n.checkNodes()
+		if n.samples != nil && !n.cluster.corrupted { // a read could start a repair during the next fault
+			n.sampleHoldings()
+		}
 	}
 }
 

@@ -36,6 +36,7 @@ type Report struct {
 	mqtt      mqttReport
 	native    nativecheck.Result
 	planned   plannedReport
+	accounted tally // what the ledger has covered
 	traced    int   // the clients' events that a test has compared with traces
 	annotated int64 // the last round of annotations that is known to be committed
 }
@@ -51,6 +52,9 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		h.Record(c.events)
 	}
 	defer func() { r.Virtual = time.Since(start) }()
+	if !c.failovers {
+		c.committed = &committedLog{}
+	}
 	for i := range Nodes {
 		if err := c.Start(i); err != nil {
 			h.Violation("%v", err)
@@ -78,6 +82,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	next := func() *rand.Rand { stream++; return rand.New(rand.NewPCG(seed, stream)) }
 	var admin *administrator
 	var imports *importer
+	var accounted *receipts
 	if duration > 0 && !c.failovers {
 		for i := range 3 {
 			name := fmt.Sprintf("p%d", i+1)
@@ -108,6 +113,8 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		w.reschedule("d1", rand.New(rand.NewPCG(seed, 5)))
 		n.clients = append(n.clients, planners...)
 		w.planJobs(rand.New(rand.NewPCG(seed, 9)))
+		n.clients, n.samples = append(n.clients, accountedHosts...), map[uint64][]sample{}
+		accounted = w.runAccounted(rand.New(rand.NewPCG(seed, 1<<32)))
 	}
 	if duration > 0 {
 		if !c.nativeOnly {
@@ -166,6 +173,10 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 		n.compareAccounts(admin.confirmed)
 		r.UserChanges = admin.changes
 	}
+	if accounted != nil {
+		n.sampleHoldings()
+		n.awaitCommittedLog()
+	}
 	stopWaiting()
 	// Clients have stopped waiting, so stopping the nodes causes no false violations.
 	for i := range Nodes {
@@ -176,6 +187,12 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	w.consumers.Wait()
 	<-ended
 	c.Wait()
+	if accounted != nil {
+		var err error
+		if r.accounted, err = checkLedger(c.committed.read(), accounted, n.samples); err != nil {
+			h.Violation("vhost %s: %v", accountedVhost, err)
+		}
+	}
 	r.planned = w.planned.plannedReport
 	if n.amqp != nil {
 		r.amqp = n.amqp.judge(amqpResult)

@@ -106,9 +106,9 @@ func runSeeds(t *testing.T, count, minSurvived int, prepare func(uint64, *Cluste
 				prepare(seed, c)
 				traced = min(c.traced, 1)
 			})
-			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; %d annotated; jobs %+v; AMQP %+v; MQTT %+v; native %+v; %v",
+			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; %d annotated; jobs %+v; accounted %v; AMQP %+v; MQTT %+v; native %+v; %v",
 				seed, r.Virtual.Round(time.Millisecond),
-				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Imports, r.Shovelled, r.annotated, r.planned, r.amqp, r.mqtt, r.native, r.Did)
+				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Imports, r.Shovelled, r.annotated, r.planned, r.accounted, r.amqp, r.mqtt, r.native, r.Did)
 			if len(r.Violations) > 0 {
 				t.Errorf("seed %d, violations:\n%s\nreproduce with: go test ./broker/simulation -run '%s$' -seeds 1 -seed %d -mqtt=%t -count 10",
 					seed, strings.Join(r.Violations, "\n"), name, seed, *allMQTT)
