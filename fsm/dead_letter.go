@@ -85,7 +85,10 @@ func (s *state) applyDeadLetter(c *DeadLetter) Result {
 	}
 	why := removal.Forwarded
 	if routed == 0 {
-		why = removal.DeadLetterUnroutable
+		// recordRouted has counted a duplicate, and a queue that dead-letters what it refuses has the message.
+		if e == nil || len(s.router.duplicate) == 0 && !slices.ContainsFunc(queues, (*queue).deadLettersRefused) {
+			why = removal.DeadLetterUnroutable
+		}
 		s.counters.deadUnrouted++
 	} else {
 		s.counters.deadLettered++

@@ -119,6 +119,22 @@ func TestDiscardsAreCountedByReason(t *testing.T) {
 		{"an unroutable dead letter", durable("x-dead-letter-exchange", "none"), func(w *harness, q uint64) {
 			w.do(Settle{Queue: q, Kind: Reject, Runs: all}, &DeadLetter{Queue: q, Sequence: 1})
 		}, "dead_letter_unroutable=1", "dead_letter_unroutable=1"},
+		{"a dead letter that a full queue passes on", durable("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "to"), func(w *harness, q uint64) {
+			w.do(PutQueue{Vhost: 1, Name: "to", Durable: true,
+				Arguments: encodeTable("x-max-length", int32(0), "x-overflow", "reject-publish-dlx", "x-dead-letter-exchange", "")})
+			w.do(Settle{Queue: q, Kind: Reject, Runs: all}, &DeadLetter{Queue: q, Sequence: 1})
+		}, "", ""},
+		{"a dead letter that a full queue refuses", durable("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "to"), func(w *harness, q uint64) {
+			w.do(PutQueue{Vhost: 1, Name: "to", Durable: true, Arguments: encodeTable("x-max-length", int32(0), "x-overflow", "reject-publish-dlx")})
+			w.do(Settle{Queue: q, Kind: Reject, Runs: all}, &DeadLetter{Queue: q, Sequence: 1})
+		}, "dead_letter_unroutable=1", "dead_letter_unroutable=1"},
+		{"a dead letter that its exchange has seen", durable("x-dead-letter-exchange", "once"), func(w *harness, q uint64) {
+			w.queue("to")
+			m := withHeaders("once", "", "twice", "x-deduplication-header", "id")
+			w.do(PutExchange{Vhost: 1, Name: "once", Type: route.Deduplicating, Arguments: encodeTable("x-cache-size", int32(9))},
+				PutBinding{Vhost: 1, Source: "once", Destination: "to"}, m)
+			w.do(Settle{Queue: q, Kind: Reject, Runs: all}, &DeadLetter{Queue: q, Sequence: 1, Message: *m})
+		}, "duplicate=1", ""},
 		{"a purge", durable(), func(w *harness, q uint64) {
 			w.do(deliverAtPolicy("^q$", "eta"), w.job("", "q", "job"), Purge{Queue: q, Held: []Run{{From: 1, To: 1}}})
 		}, "purged=2", "purged=2"},
