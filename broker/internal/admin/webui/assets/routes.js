@@ -26,6 +26,8 @@ export const routes = [
   { pattern: 'exchanges/*/*/trace', role: 'monitoring', load: () => import('./views/trace/trace.js') },
   { pattern: 'bindings', menu: ['Messaging', 'Bindings'], load: () => import('./views/bindings/list.js') },
   { pattern: 'routing', menu: ['Messaging', 'Routing'], load: () => import('./views/routing/routing.js') },
+  { pattern: 'trash', role: 'administrator', menu: ['Messaging', 'Trash'], load: () => import('./views/trash/list.js') },
+  { pattern: 'trash/*/*', role: 'administrator', load: () => import('./views/trash/entry.js') },
 
   { pattern: 'connections', menu: ['Clients', 'Connections'], load: () => import('./views/clients/connections.js') },
   { pattern: 'connections/*', load: () => import('./views/clients/connection.js') },

@@ -49,6 +49,18 @@ export function dateTime(when) {
 }
 
 /**
+ * Returns whole seconds, and at least one, since the browser's clock may differ from the cluster's.
+ * @param {number} milliseconds
+ */
+const roughly = (milliseconds) => duration(Math.max(1, Math.round(milliseconds / 1000)) * 1000);
+
+/** @param {number | string} when Unix milliseconds, or RFC 3339 */
+export const ago = (when) => `${roughly(Date.now() - new Date(when).getTime())} ago`;
+
+/** @param {string} when in RFC 3339 */
+export const timeLeft = (when) => roughly(Date.parse(when) - Date.now());
+
+/**
  * Returns "1 queue" or "2 queues".
  * @param {number} n
  * @param {string} noun

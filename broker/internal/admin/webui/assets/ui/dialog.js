@@ -12,7 +12,7 @@ import { toast } from './toast.js';
  * @property {string} title
  * @property {Child} content
  * @property {string} submit the label of the button, such as "Declare queue"
- * @property {() => Promise<string | false | void>} action runs on submit. A string is shown as a
+ * @property {() => Promise<Child | void>} action runs on submit. Its result is shown as a
  *   confirmation, and false keeps the dialog open, as does an error.
  * @property {boolean} [danger]
  */

@@ -1,4 +1,4 @@
-/** @import { Tone } from '../lib/types.js' */
+/** @import { Child, Tone } from '../lib/types.js' */
 import { h } from '../lib/dom.js';
 
 const SHOWN_MS = 6000;
@@ -9,11 +9,11 @@ document.body.append(area);
 
 /**
  * Shows the outcome of an action for a few seconds.
- * @param {string} text
+ * @param {Child} content
  * @param {Tone} [tone]
  */
-export function toast(text, tone = 'good') {
-  const item = h('div', { class: `notice ${tone}` }, text);
+export function toast(content, tone = 'good') {
+  const item = h('div', { class: `notice ${tone}` }, content);
   area.append(item);
   if (area.childElementCount > MAX_SHOWN) area.firstElementChild?.remove();
   setTimeout(() => item.remove(), SHOWN_MS);

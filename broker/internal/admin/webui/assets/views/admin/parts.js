@@ -134,7 +134,7 @@ export function askFirst(page, options) {
   return false;
 }
 
-/** @param {string | false | void} outcome */
+/** @param {Child | void} outcome */
 function closingDialogs(outcome) {
   closeDialogs();
   return outcome;

@@ -30,6 +30,8 @@ export interface Vhost {
   default_queue_type: 'classic' | 'quorum' | 'stream';
   delay_header: 'any-exchange' | 'delayed-exchanges';
   protected_from_deletion: boolean;
+  /** 0 if the trash is off. Absent below the trash's feature level. */
+  trash_ms?: number;
   messages?: number;
   messages_ready?: number;
   messages_backlog?: number;

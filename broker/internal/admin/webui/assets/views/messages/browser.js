@@ -75,7 +75,7 @@ export default async function browserView(page) {
 }
 
 /** @param {Page} page */
-function filterForm(page) {
+export function filterForm(page) {
   let field = filterField(filterIn(page));
   const apply = () => {
     const { key, headers, body } = field.value();

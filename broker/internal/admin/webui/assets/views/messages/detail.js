@@ -12,7 +12,7 @@ import { channelLink, connectionLink, exchangeLink } from '../../ui/links.js';
 import { bodyViewer } from './body.js';
 import { deathReason, deathTable, isDeathHistory } from './deaths.js';
 import { AMQP10_PROPERTY_LABELS, PROPERTY_LABELS } from './properties.js';
-import { nameOf } from './peek.js';
+import { hasStates, nameOf } from './peek.js';
 import { deliveries, stateBadge } from './rows.js';
 import { visible } from './visible.js';
 
@@ -44,7 +44,7 @@ export function detailDialog(source, message, actions) {
         'h2',
         { id: titleId, tabindex: -1, autofocus: true },
         `Message ${nameOf(source, message.sequence)} `,
-        !source.stream && stateBadge(message),
+        hasStates(source) && stateBadge(message),
       ),
       history && part('Death history', history),
       grid(
@@ -84,7 +84,7 @@ export const part = (title, content) =>
  * @param {Source} source
  * @param {Message} message
  */
-function deliveryFacts({ vhost, stream }, message) {
+function deliveryFacts({ vhost, stream, trash }, message) {
   const { routing_key, holder, expires, not_before, reason, priority_level } = message;
   return facts([
     ['Exchange', exchangeLink(vhost, message.exchange)],
@@ -93,9 +93,9 @@ function deliveryFacts({ vhost, stream }, message) {
     ['Redelivered flag', message.redelivered && 'Set'],
     ['Priority level', priority_level > 0 && priority_level],
     ...(holder ? holderFacts(holder) : []),
-    ['Retry at', not_before && timeAndDistance(not_before)],
+    [trash ? 'Due' : 'Retry at', not_before && timeAndDistance(not_before)],
     ['Dead-letter reason', reason && deathReason(reason)],
-    ['Expires', expires ? timeAndDistance(expires) : !stream && 'Never'],
+    ['Expires', !trash && (expires ? timeAndDistance(expires) : !stream && 'Never')],
   ]);
 }
 

@@ -91,6 +91,12 @@ export function outcomeReport(mode, outcome) {
 }
 
 /**
+ * Returns why a message was refused, without the error's code.
+ * @param {string} reason
+ */
+export const reasonText = (reason) => errorText(reason.replace(/^[A-Z_]+ - /, ''));
+
+/**
  * @param {Tally} tally
  * @returns {[string, Child][]}
  */
@@ -98,7 +104,7 @@ function skipped({ held, kept, reason = '' }) {
   return [
     ['Skipped, held by consumers', held > 0 && count(held)],
     [isFull({ reason }) ? 'Skipped' : 'Skipped, unroutable', kept > 0 && count(kept)],
-    ['First reason', errorText(reason.replace(/^[A-Z_]+ - /, ''))],
+    ['First reason', reasonText(reason)],
   ];
 }
 
@@ -107,6 +113,6 @@ function skipped({ held, kept, reason = '' }) {
  * @param {string} headline
  * @param {...Child} details
  */
-function report(tone, headline, ...details) {
+export function report(tone, headline, ...details) {
   return notice(tone, h('div', { class: 'stack tight' }, h('strong', {}, headline), details));
 }

@@ -9,7 +9,7 @@ const PAGE_SIZE = 50;
 /** Bounds the search for one page. A request scans up to 100,000 messages or 64 MiB. */
 const MAX_REQUESTS = 10;
 
-/** @typedef {{vhost: string, queue: string, stream?: boolean}} Source */
+/** @typedef {{vhost: string, queue: string, stream?: boolean, trash?: number}} Source trash: an entry's ID */
 /** @typedef {Peeked & {gaveUp: boolean}} Found gaveUp: the search ended before the page was full */
 
 /**
@@ -18,6 +18,12 @@ const MAX_REQUESTS = 10;
  */
 export const placeOf = ({ stream }, sequence) =>
   stream ? `offset ${sequence - 1}` : `#${sequence}`;
+
+/**
+ * Reports whether the source's messages can be ready, unacknowledged and so on.
+ * @param {Source} source
+ */
+export const hasStates = ({ stream, trash }) => !stream && !trash;
 
 /**
  * Returns what follows the word "message" to name one.
@@ -32,8 +38,9 @@ export const nameOf = (source, sequence) =>
  * @param {AbortSignal} signal
  * @returns {Promise<Peeked>}
  */
-function peek({ vhost, queue }, query, signal) {
-  return get(path`api/queues/${vhost}/${queue}/messages`, { query, signal, exact: true });
+function peek({ vhost, queue, trash }, query, signal) {
+  const owner = trash ? path`api/trash/${vhost}/${trash}` : path`api/queues/${vhost}/${queue}`;
+  return get(`${owner}/messages`, { query, signal, exact: true });
 }
 
 /**
@@ -95,7 +102,8 @@ export const contentOf = ({ format, content }) =>
  */
 export async function readAgain(source, message, part, signal) {
   const again = await findMessage(source, message.sequence, signal, part);
-  if (again?.id !== message.id) throw new Error('The message has left the queue.');
+  if (again?.id !== message.id)
+    throw new Error(`The message has left the ${source.trash ? 'trash' : 'queue'}.`);
   return again;
 }
 

@@ -37,7 +37,7 @@ export function sequenceIn({ query }, name) {
  * @param {Page} page
  * @param {Source} source
  * @param {(message: Message) => void} open
- * @param {(messages: Message[]) => void} onShown
+ * @param {(messages: Message[]) => void} [onShown]
  */
 export function messageResults(page, source, open, onShown) {
   const progress = h('div', { class: 'message-search live-status' });
@@ -74,7 +74,7 @@ export function messageResults(page, source, open, onShown) {
   /** @param {Found} found */
   const render = (found) => {
     const { messages, next, gaveUp } = found;
-    onShown(messages);
+    onShown?.(messages);
     const from = sequenceIn(page, 'from');
     const before = earlier;
     /** @type {(starts: number[], to: number | undefined) => () => void} */
@@ -111,7 +111,7 @@ export function messageResults(page, source, open, onShown) {
         notice('info', `The search paused ${position(source, found)}. Later messages may match.`),
       messages.length > 0
         ? messageTable(source, messages, open)
-        : !gaveUp && nothingFound(filterIn(page), from),
+        : !gaveUp && nothingFound(source, filterIn(page), from),
     ];
   };
 
@@ -143,13 +143,15 @@ function searchProgress(source, soFar, start, stop) {
 }
 
 /**
+ * @param {Source} source
  * @param {Filter} filter
  * @param {number} from
  */
-function nothingFound(filter, from) {
+function nothingFound(source, filter, from) {
   if (from > 0)
     return emptyState(isFiltered(filter) ? 'No further messages match' : 'No further messages');
   if (isFiltered(filter))
     return emptyState('No messages match', 'A message must match every part of the filter.');
+  if (source.trash) return emptyState('The entry has no messages left');
   return emptyState('The queue is empty', 'A delayed message appears here when its delay ends.');
 }

@@ -4,12 +4,12 @@
 /** @import { Source } from './peek.js' */
 /** @import { Message } from './types.js' */
 import { h } from '../../lib/dom.js';
-import { MISSING, bytes, count } from '../../lib/format.js';
+import { MISSING, bytes, count, dateTime } from '../../lib/format.js';
 import { badge, button } from '../../ui/layout.js';
 import { table } from '../../ui/table.js';
 import { deathColumns } from './deaths.js';
 import { decodeText, hexBytes, isBinary } from './formats.js';
-import { contentOf, nameOf, payloadOf, placeOf } from './peek.js';
+import { contentOf, hasStates, nameOf, payloadOf, placeOf } from './peek.js';
 import { visible } from './visible.js';
 
 const PREVIEW_BYTES = 200;
@@ -48,7 +48,12 @@ export function messageTable(source, messages, open) {
   /** @type {(Column<Message> | false)[]} */
   const columns = [
     { label: 'Message', cell: opener },
-    !source.stream && { label: 'State', cell: stateBadge },
+    hasStates(source) && { label: 'State', cell: stateBadge },
+    !!source.trash && {
+      label: 'Due',
+      optional: true,
+      cell: (message) => dateTime(message.not_before),
+    },
     {
       label: 'Routing key',
       optional: true,

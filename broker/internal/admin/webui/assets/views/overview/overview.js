@@ -14,6 +14,7 @@ import {
 import { grid, heading, section } from '../../ui/layout.js';
 import { emptyState } from '../../ui/states.js';
 import { behindSection, loadBehind } from './behind.js';
+import { discardingSection, loadDiscarding } from './discarding.js';
 import { diagnosis, eventSection, fromLeader, problemList } from './health.js';
 import { loadProcesses, memberTable, otherConsoles } from './members.js';
 import { loadStalled, stalledSection } from './stalled.js';
@@ -45,12 +46,12 @@ export default function overviewView(page) {
 
 /** Returns a function that loads the queues that need attention, and reuses its result for a while. */
 function queuesLoader() {
-  /** @type {[Awaited<ReturnType<typeof loadStalled>>, Awaited<ReturnType<typeof loadBehind>>]} */
+  /** @type {[Awaited<ReturnType<typeof loadStalled>>, Awaited<ReturnType<typeof loadBehind>>, Awaited<ReturnType<typeof loadDiscarding>>?]} */
   let lists = [[], []];
   let due = 0;
   return async (/** @type {AbortSignal} */ signal) => {
     if (performance.now() >= due) {
-      lists = [await loadStalled(signal), await loadBehind(signal)];
+      lists = [await loadStalled(signal), await loadBehind(signal), await loadDiscarding(signal)];
       due = performance.now() + QUEUES_INTERVAL_MS;
     }
     return lists;
@@ -77,7 +78,7 @@ async function load(page, loadQueues, signal) {
       ? /** @type {Promise<ClusterEvent[]>} */ (get('v1/events', { signal }))
       : [],
   ]);
-  const [stalled, behind] = queues.data ?? [[], []];
+  const [stalled, behind, discarding] = queues.data ?? [[], []];
   return {
     health,
     traffic,
@@ -85,6 +86,7 @@ async function load(page, loadQueues, signal) {
     history: history.data ?? [],
     stalled,
     behind,
+    discarding,
     processes: processes?.data,
     events,
   };
@@ -94,13 +96,15 @@ async function load(page, loadQueues, signal) {
  * @param {Page} page
  * @param {Awaited<ReturnType<typeof load>>} data
  */
-function render(page, { health, traffic, range, history, stalled, behind, processes, events }) {
+function render(page, data) {
+  const { health, traffic, range, history, stalled, behind, discarding, processes, events } = data;
   const own = health?.cluster.members.find((m) => m.id === health.cluster.node_id);
   const ranges = rangeButtons(page, RANGES, range);
   const longer = range !== RECENT && historyCharts(history);
   const figures = traffic.data
     ? [
         totals(traffic.data.overview),
+        discardingSection(discarding),
         behindSection(behind),
         stalledSection(stalled),
         longer

@@ -12,6 +12,7 @@ import { checkField, selectField, textField } from '../../ui/fields.js';
 import { button, facts, notice } from '../../ui/layout.js';
 import { toast } from '../../ui/toast.js';
 import { progressReport } from '../messages/move-report.js';
+import { undoHint } from '../trash/links.js';
 import { FAILURES, PAUSE_PREVIEW, PREVIEW, scrollingTable } from './matching-tables.js';
 import { bounds } from './pause.js';
 
@@ -222,7 +223,8 @@ class MatchingDialog {
     this.#page.refresh();
     const { done } = ACTIONS[this.#verb.value()];
     const kept = this.#spared > 0 ? ` Kept ${plural(this.#spared, 'newer message')}.` : '';
-    if (this.#changed === total) return `${done} ${plural(total, 'queue')}.${kept}`;
+    if (this.#changed === total)
+      return [`${done} ${plural(total, 'queue')}.${kept}`, this.#undoHint()];
     this.#showFailures(`${done} ${count(this.#changed)} of ${plural(total, 'queue')}.${kept}`);
     return /** @type {const} */ (false);
   }
@@ -250,6 +252,11 @@ class MatchingDialog {
     }
   }
 
+  #undoHint() {
+    const removed = ACTIONS[this.#verb.value()].method === 'DELETE' && this.#changed > 0;
+    return removed && undoHint(this.#page);
+  }
+
   /** @param {string} summary */
   #showFailures(summary) {
     const { dialog, submitButton, cancelButton } = this.#form;
@@ -260,7 +267,7 @@ class MatchingDialog {
       h(
         'div',
         { class: 'stack' },
-        notice('danger', h('strong', {}, summary), rest),
+        notice('danger', h('strong', {}, summary), rest, this.#undoHint()),
         this.#failures.length > 0 && scrollingTable('Failures', FAILURES, this.#failures),
       ),
     );

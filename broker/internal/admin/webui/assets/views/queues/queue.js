@@ -14,6 +14,7 @@ import { publishDialog } from '../messages/publish.js';
 import { RANGES, charts, loadQueueHistory } from './charts.js';
 import { cursorsSection, loadCursors } from './cursors.js';
 import { consumers, settings, storage, totals } from './details.js';
+import { discardsSection } from './discards.js';
 import { drainNotice } from './drain.js';
 import { queueHeading, redriveAction } from './heading.js';
 import { keysSection } from './keys.js';
@@ -54,6 +55,7 @@ export default async function queueView(page) {
       ({ queue, delayed, range, history, cursors }) => [
         drainNotice(page, queue, outlook(queue, delayed)),
         queue.stream ? streamTotals(queue, queue.stream) : totals(queue),
+        discardsSection(page, queue),
         rangeButtons(page, RANGES, range),
         grid(charts(queue, range, history)),
         queue.stream && cursorsSection(page, cursors, allowed.read),

@@ -9,6 +9,7 @@ import { path } from '../../lib/url.js';
 import { confirmDialog } from '../../ui/dialog.js';
 import { checkField } from '../../ui/fields.js';
 import { toast } from '../../ui/toast.js';
+import { undoHint } from '../trash/links.js';
 
 /** @typedef {Pick<Queue, 'messages_ready' | 'messages_unacknowledged' | 'messages_dlx' | 'messages_scheduled' | 'consumers'>} Counts */
 
@@ -58,7 +59,7 @@ export async function purgeDialog(page, vhost, name) {
     action: async () => {
       await del(`${target}/contents`);
       page.refresh();
-      return `Purged queue ${name}.`;
+      return [`Purged queue ${name}.`, undoHint(page, { vhost, queue: name })];
     },
   });
 }
@@ -98,7 +99,10 @@ export async function deleteDialog(page, vhost, name, noun) {
     action: async () => {
       await del(target, { query: { 'if-empty': ifEmpty.value(), 'if-unused': ifUnused.value() } });
       location.hash = '#/queues';
-      return `Deleted ${noun} ${name}.`;
+      return [
+        `Deleted ${noun} ${name}.`,
+        noun === 'queue' && undoHint(page, { vhost, queue: name }),
+      ];
     },
   });
 }

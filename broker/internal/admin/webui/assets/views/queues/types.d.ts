@@ -107,7 +107,16 @@ export interface Cursor {
   consumers: number;
 }
 
+/** The messages that were discarded for one reason. Times are in RFC 3339. */
+export interface Discarded {
+  reason: string;
+  messages: number;
+  first: string;
+  last: string;
+}
+
 export interface Queue extends QueueRow {
+  discarded?: Discarded[];
   stream?: Stream;
   displaced_policies?: string[];
   /** The reason, by key. */

@@ -6,7 +6,16 @@ import { plural } from '../../lib/format.js';
 import { path } from '../../lib/url.js';
 import { selectField, textArea, textField } from '../../ui/fields.js';
 import { countOf, refuseExisting, requireNamed } from '../admin/lookup.js';
-import { askDialog, editDialog, formRow, leaveFor, openWith, splitTags } from '../admin/parts.js';
+import {
+  askDialog,
+  askFirst,
+  editDialog,
+  formRow,
+  leaveFor,
+  openWith,
+  splitTags,
+} from '../admin/parts.js';
+import { trashTimeField, trashTimeText } from './trash-time.js';
 
 /** @type {Map<Vhost['delay_header'], string>} */
 export const DELAY_HEADER = new Map([
@@ -35,6 +44,22 @@ export function editVhost(page, existing) {
   const delay = selectField('The header x-delay acts', [...DELAY_HEADER], {
     value: existing?.delay_header,
   });
+  const trashTime = existing?.trash_ms;
+  const trash = trashTime === undefined ? undefined : trashTimeField(trashTime);
+  const save = async () => {
+    const vhost = existing?.name ?? name.value();
+    await (existing ? loadVhost(vhost) : refuseExisting('api/vhosts', 'vhost', vhost));
+    await put(path`api/vhosts/${vhost}`, {
+      description: description.value(),
+      tags: splitTags(tags.value()),
+      delay_header: delay.value(),
+      // The API shows "no default" as classic. Omitting the type keeps either, and resets others.
+      ...(queueType.value() !== 'classic' && { default_queue_type: queueType.value() }),
+      ...(trash && trash.value() !== trashTime && { trash_ms: trash.value() }),
+    });
+    if (!existing) leaveFor(page, path`#/vhosts/${vhost}`);
+    return `${existing ? 'Saved' : 'Added'} the vhost ${vhost}.`;
+  };
   editDialog(page, {
     title: existing ? `Edit the vhost ${existing.name}` : 'Add vhost',
     content: [
@@ -42,20 +67,19 @@ export function editVhost(page, existing) {
       description.element,
       tags.element,
       formRow(queueType, delay),
+      trash?.element,
     ],
     submit: existing ? 'Save' : 'Add',
     action: async () => {
-      const vhost = existing?.name ?? name.value();
-      await (existing ? loadVhost(vhost) : refuseExisting('api/vhosts', 'vhost', vhost));
-      await put(path`api/vhosts/${vhost}`, {
-        description: description.value(),
-        tags: splitTags(tags.value()),
-        delay_header: delay.value(),
-        // The API shows "no default" as classic. Omitting the type keeps either, and resets others.
-        ...(queueType.value() !== 'classic' && { default_queue_type: queueType.value() }),
+      const ms = trash?.value() ?? 0;
+      if (ms >= (trashTime ?? 0)) return save();
+      const which = ms === 0 ? 'All entries' : `Entries unchanged for ${trashTimeText(ms)}`;
+      return askFirst(page, {
+        title: ms === 0 ? 'Turn the trash off?' : 'Shorten the trash time?',
+        content: `${which} in the trash of this vhost are deleted for good.`,
+        submit: ms === 0 ? 'Turn off' : 'Shorten',
+        action: save,
       });
-      if (!existing) leaveFor(page, path`#/vhosts/${vhost}`);
-      return `${existing ? 'Saved' : 'Added'} the vhost ${vhost}.`;
     },
   });
 }

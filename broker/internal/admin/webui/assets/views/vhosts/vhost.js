@@ -10,6 +10,7 @@ import { tagBadges } from '../admin/parts.js';
 import { permissionSections } from '../admin/permissions.js';
 import { limitsSection, loadLimits } from '../limits/limits.js';
 import { DELAY_HEADER, deleteVhost, editVhost, loadVhost, toggleProtection } from './actions.js';
+import { trashTimeText } from './trash-time.js';
 
 /** @type {View} */
 export default async function vhostView(page) {
@@ -84,6 +85,7 @@ function settings(page, vhost) {
         ['Tags', tagBadges(vhost.tags)],
         ['Default queue type', vhost.default_queue_type],
         ['The header x-delay acts', DELAY_HEADER.get(vhost.delay_header)],
+        ['Trash time', vhost.trash_ms !== undefined && trashTimeText(vhost.trash_ms)],
         ['Protected from deletion', isProtected ? 'Yes' : 'No'],
       ]),
       admin &&
