@@ -28,16 +28,20 @@ func TestViewsAndDialogsRecoverWithTheLeader(t *testing.T) {
 	c.awaitAPI("queues/%2F/later", `"name":"later"`)
 }
 
+// hideProblems hides the real warnings that a busy machine has about its CPU and disk.
+func (b *tab) hideProblems() {
+	b.eval(`() => {
+		const parse = JSON.parse;
+		JSON.parse = (text, reviver) => parse(text, reviver ?? ((key, value) => key === 'problems' ? [] : value));
+	}`)
+}
+
 func TestOverviewOfADeadNodeClaimsNoHealth(t *testing.T) {
 	c := startCluster(t, 3)
 	b := c.open(0)
 	b.expectError("net::ERR_")
 	b.expectStatus(503)
-	// A busy machine has real warnings about its CPU and disk.
-	b.eval(`() => {
-		const parse = JSON.parse;
-		JSON.parse = (text, reviver) => parse(text, reviver ?? ((key, value) => key === 'problems' ? [] : value));
-	}`)
+	b.hideProblems()
 	b.visit("#/")
 	b.see("Healthy cluster", "3 nodes answer")
 	must(t, c.Kill("n1"))

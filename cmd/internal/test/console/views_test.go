@@ -34,6 +34,7 @@ func (c *cluster) exampleViews() [][2]string {
 		{"queue-trace", "#/queues/%2F/emails/trace"}, {"exchange-trace", "#/exchanges/%2F/orders/trace"},
 		{"connections", "#/connections"}, {"connection", "#/connections/" + first("connections")},
 		{"channels", "#/channels"}, {"channel", "#/channels/" + first("channels")}, {"consumers", "#/consumers"},
+		{"trash", "#/trash"}, {"trash-entry", "#/trash/%2F/1"},
 		{"mqtt", "#/mqtt"}, {"federation", "#/federation"},
 		{"users", "#/users"}, {"user", "#/users/billing"}, {"vhosts", "#/vhosts"}, {"vhost", "#/vhosts/%2F"},
 		{"policies", "#/policies"}, {"limits", "#/limits"}, {"shovels", "#/shovels"}, {"definitions", "#/definitions"},
@@ -61,6 +62,7 @@ const findUnvisitedRoutes = `async (fragments) => {
 
 func TestEveryViewInBothThemesAndWidths(t *testing.T) {
 	c := startCluster(t, 3)
+	c.purgeIntoTrash(t, "refunds", 20)
 	c.runExample()
 	t.Parallel() // later tests run while the mailer gets stuck
 	<-time.After(*history)
@@ -148,12 +150,13 @@ func TestMenuOffersOnlyWhatEachTagAllows(t *testing.T) {
 	c.restartFirstWith("--status-access=login")
 	c.runExample()
 	b := c.openLoginForm(0)
-	const common = "#/ #/queues #/exchanges #/bindings #/routing #/connections #/channels #/consumers #/mqtt "
+	const messaging, clients = "#/ #/queues #/exchanges #/bindings #/routing ", "#/connections #/channels #/consumers #/mqtt "
+	const common = messaging + clients
 	for tag, menu := range map[string]string{
 		"management":    common + "#/vhosts #/policies #/limits",
 		"monitoring":    common + "#/vhosts #/policies #/limits #/shovels #/federation",
 		"policymaker":   common + "#/vhosts #/policies #/limits #/shovels #/federation",
-		"administrator": common + "#/users #/vhosts #/policies #/limits #/shovels #/federation #/definitions",
+		"administrator": messaging + "#/trash " + clients + "#/users #/vhosts #/policies #/limits #/shovels #/federation #/definitions",
 	} {
 		c.api("PUT", "users/"+tag, fmt.Sprintf(`{"password_hash":%q,"tags":%q}`, exampleHash, tag))
 		c.api("PUT", "permissions/%2F/"+tag, `{"configure":"","write":"","read":""}`)
