@@ -35,6 +35,10 @@
 // delete their exchanges and bindings. Each copy that was not removed must arrive once, and none
 // early.
 //
+// In another vhost, clients and an operator combine queue features, policies, removals and the trash
+// at random. A ledger replays the committed log: each confirmed copy must be acknowledged by a client,
+// queued, trashed or counted as final, and be in only one place (rule 37).
+//
 // Every eighth seed of TestSeeds and TestFailovers adds the clients of package mqttcheck, whose closes
 // are judged in the same way. With -mqtt, every seed does.
 package simulation
