@@ -56,7 +56,7 @@ export async function restore(entry, { to, limit = Infinity }, signal, onProgres
     for (; !signal.aborted; onProgress(progress)) {
       if (isTemporary(progress.error)) await new Promise((done) => setTimeout(done, RETRY_MS));
       try {
-        record(await get(entryPath(entry)));
+        record(await get(entryPath(entry), { exact: true }));
         if (isNotFound(progress.error)) progress.missing = 'queue';
         return isTemporary(progress.error) && ++failures < MAX_FAILED_BATCHES;
       } catch (error) {

@@ -59,7 +59,7 @@ export function restoreEntry(page, entry) {
     const request = { to: to.value(), limit: limit.value() };
     update(status);
     /** @type {Entry} */
-    const current = await get(entryPath(entry), { exact: true });
+    const current = await get(entryPath(entry));
     if (current.messages === 0) throw new Error(`Entry ${entry.id} has no messages left.`);
     show(null, true);
     stopButton.focus();
