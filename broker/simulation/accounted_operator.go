@@ -123,7 +123,8 @@ func (o operator) putPolicy(queue string) {
 // useTrash deletes an entry, or restores it to its own queue or to the given one.
 func (o operator) useTrash(queue string) {
 	var entries []struct{ ID uint64 }
-	if o.request(http.MethodGet, "trash/"+accountedVhost, nil, &entries); len(entries) == 0 {
+	o.request(http.MethodGet, "trash/"+accountedVhost, nil, &entries)
+	if len(entries) == 0 {
 		return
 	}
 	entry := fmt.Sprint("trash/", accountedVhost, "/", oneOf(o.rand, entries...).ID)

@@ -5,12 +5,13 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 )
+
+// commandEntry is the type of the log entries that the state machine applies.
+const commandEntry = 0
 
 // restoreStep is the Reason of the step that restores a message.
 const restoreStep = "from the trash"
@@ -71,7 +72,7 @@ type ledger struct {
 func checkLedger(log []cluster.LogEntry, got *receipts, samples map[uint64][]sample) (tally, error) {
 	l := &ledger{machine: fsm.New(fsm.Options{}), receipts: got, covered: tally{}, published: tally{}}
 	for _, e := range log {
-		if raft.LogType(e.Type) != raft.LogCommand {
+		if e.Type != commandEntry {
 			continue
 		}
 		if err := l.apply(e, samples[e.Index]); err != nil {
@@ -116,7 +117,8 @@ func (l *ledger) apply(e cluster.LogEntry, samples []sample) error {
 	}
 	l.held = held
 	for _, s := range samples {
-		if l.covered["samples"]++; !maps.Equal(s.held, held) {
+		l.covered["samples"]++
+		if !maps.Equal(s.held, held) {
 			return fmt.Errorf("node %s stored %v instead of %v", s.node, s.held, held)
 		}
 	}

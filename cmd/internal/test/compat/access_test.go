@@ -83,6 +83,9 @@ func checkStoredAccess(t *testing.T, m *fsm.Machine, level uint16) {
 	if level >= levelVhostSetup {
 		permissions = append(permissions, fsm.PermissionInfo{Vhost: "set-up", User: "guest", Configure: ".*", Write: ".*", Read: ".*"})
 	}
+	if level >= fsm.LevelTrash {
+		permissions = append(permissions, fsm.PermissionInfo{Vhost: trashVhost, User: "guest", Configure: ".*", Write: ".*", Read: ".*"})
+	}
 	var topics []fsm.TopicPermissionInfo
 	for _, vhost := range []string{earlyVhost, lateVhost} {
 		hashed, imported := vhost+"-hashed", vhost+"-imported"

@@ -80,7 +80,7 @@ func writeImported(parent *session) {
 }
 
 func publishHashed(s *session) {
-	for _, key := range strings.Split("abcdefghijkl", "") {
+	for key := range strings.SplitSeq("abcdefghijkl", "") {
 		s.publish("hashed", key, message(key, nil))
 	}
 }
