@@ -16,6 +16,7 @@ import (
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
@@ -202,7 +203,7 @@ func (w *Web) forward(rw http.ResponseWriter, r *http.Request, server string) {
 	}
 	r = r.Clone(ctx)
 	if r.ContentLength != 0 {
-		r.Body = out.slot.Body(r.Body)
+		r.Body = &forwardedBody{body: out.slot.Body(r.Body)}
 	}
 	// The transport pools connections by host, so the host name encodes the leader's server ID.
 	r.URL.Scheme, r.URL.Host = "http", hex.EncodeToString([]byte(server))
@@ -211,6 +212,26 @@ func (w *Web) forward(rw http.ResponseWriter, r *http.Request, server string) {
 		return
 	}
 	w.proxy.ServeHTTP(out, r)
+}
+
+// forwardedBody is a request's body whose Close does not wait for a Read in progress. ReverseProxy
+// closes the body before it returns, so a client that has stopped sending would not get the leader's
+// response. The server closes the original body.
+type forwardedBody struct {
+	body   io.Reader
+	closed atomic.Bool
+}
+
+func (b *forwardedBody) Read(p []byte) (int, error) {
+	if b.closed.Load() {
+		return 0, http.ErrBodyReadAfterClose
+	}
+	return b.body.Read(p)
+}
+
+func (b *forwardedBody) Close() error {
+	b.closed.Store(true)
+	return nil
 }
 
 // findLeader waits up to webLeaderWait for a leader. It returns here == true if this node serves
