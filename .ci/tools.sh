@@ -65,14 +65,14 @@ need_pika() {
 	python3 -c 'import pika; print("pika", pika.__version__)'
 }
 
-# need_node puts Node.js 20.19 or later on PATH. If it is missing, micromamba installs it in the cache.
+# need_node puts Node.js 26 or later on PATH. If it is missing, micromamba installs it in the cache.
 need_node() {
 	PATH=$cache/node/bin:$PATH
-	if command -v npm >/dev/null && printf '%s\n' v20.19.0 "$(node --version)" | sort --check=quiet --version-sort; then
+	if command -v npm >/dev/null && printf '%s\n' v26.0.0 "$(node --version)" | sort --check=quiet --version-sort; then
 		return
 	fi
-	command -v micromamba >/dev/null || { echo "these checks need Node.js 20.19 or later, with npm"; exit 1; }
-	retry micromamba create -qy -p "$cache/node" -c conda-forge nodejs
+	command -v micromamba >/dev/null || { echo "these checks need Node.js 26 or later, with npm"; exit 1; }
+	retry micromamba create -qy -p "$cache/node" -c conda-forge nodejs=26
 }
 
 # need_conda DIRECTORY PROGRAMS PACKAGE… installs packages from conda-forge in $cache/DIRECTORY, unless

@@ -28,8 +28,7 @@ func resultError(r fsm.Result) error { return failure.Of(r) }
 
 // AsError returns the *Error in err's chain. Any other error becomes an InternalError.
 func AsError(err error) *Error {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e
 	}
 	return errorf(fsm.InternalError, "INTERNAL_ERROR - %v", err)

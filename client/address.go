@@ -46,8 +46,7 @@ func (o *options) connect(ctx context.Context, addr string) (net.Conn, error) {
 	case errors.Is(err, errNotNative):
 		return nil, err
 	case err != nil:
-		var failed *net.OpError // unwrapped because its text repeats the address
-		if errors.As(err, &failed) {
+		if failed, ok := errors.AsType[*net.OpError](err); ok {
 			err = failed.Err
 		}
 		return nil, fmt.Errorf("dial %s: %w", addr, err)

@@ -17,16 +17,14 @@ func BenchmarkPublishAsync(b *testing.B) {
 		b.Fatal(err)
 	}
 	var wg sync.WaitGroup
-	wg.Add(1)
-	go func() {
-		defer wg.Done()
+	wg.Go(func() {
 		conn, err := l.Accept()
 		if err != nil {
 			return
 		}
 		defer conn.Close()
 		confirmAll(conn)
-	}()
+	})
 	ctx := context.Background()
 	c, err := Dial(ctx, []string{l.Addr().String()})
 	if err != nil {

@@ -80,9 +80,7 @@ func startFake(t *testing.T, n int) *fake {
 			t.Fatal(err)
 		}
 		f.listeners = append(f.listeners, l)
-		f.wg.Add(1)
-		go func() {
-			defer f.wg.Done()
+		f.wg.Go(func() {
 			for {
 				conn, err := l.Accept()
 				if err != nil {
@@ -90,7 +88,7 @@ func startFake(t *testing.T, n int) *fake {
 				}
 				f.accept(i, conn)
 			}
-		}()
+		})
 	}
 	t.Cleanup(f.stop)
 	return f

@@ -55,8 +55,7 @@ func (d customDiscovery) Update(self peer.Member) error {
 // exportDialError makes errors.As find a *RefusedError in place of the transport's own type. The
 // error's text is unchanged.
 func exportDialError(err error) error {
-	var refused *transport.RefusedError
-	if errors.As(err, &refused) {
+	if refused, ok := errors.AsType[*transport.RefusedError](err); ok {
 		return &dialError{text: err.Error(), cause: (*RefusedError)(refused)}
 	}
 	return err

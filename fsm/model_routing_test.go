@@ -63,11 +63,11 @@ func modelKeys(p *Publish) []string {
 
 // modelRead returns the properties as Read returns them. The headers must be the first property.
 func modelRead(p []byte) []byte {
-	at := bytes.Index(p, drawnBCC)
-	if at < 0 {
+	before, after, ok := bytes.Cut(p, drawnBCC)
+	if !ok {
 		return p
 	}
-	out := append(bytes.Clone(p[:at]), p[at+len(drawnBCC):]...)
+	out := append(bytes.Clone(before), after...)
 	binary.BigEndian.PutUint32(out[2:], binary.BigEndian.Uint32(out[2:])-uint32(len(drawnBCC)))
 	return out
 }

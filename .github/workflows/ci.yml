@@ -19,11 +19,11 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26" # go.mod would select the first patch release, without its security fixes
+          go-version: "1.27" # go.mod would select the first patch release, without its security fixes
           check-latest: true
       - uses: actions/setup-node@v6
         with:
-          node-version: 24
+          node-version: 26
       - run: .ci/run
       - if: ${{ !cancelled() }}
         run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...

@@ -164,8 +164,7 @@ func closeMethod(x *amqp091.Error) *amqp091.ConnectionClose {
 // already an exception keeps its code and text. Warren's own codes have no AMQP equivalent. They
 // close the connection, because the client cannot know whether its request took effect.
 func exceptionOf(err error, method amqp091.MethodID) *amqp091.Error {
-	var x *amqp091.Error
-	if errors.As(err, &x) {
+	if x, ok := errors.AsType[*amqp091.Error](err); ok {
 		if x.Cause == 0 && method != 0 {
 			x.Cause = method
 		}

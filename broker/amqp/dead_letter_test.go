@@ -2,6 +2,7 @@ package amqp_test
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"testing"
@@ -86,9 +87,7 @@ func TestDeadLetterRecordsReason(t *testing.T) {
 		}
 		to := func(suffix string, more amqp091.Map) string {
 			arguments := amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}
-			for k, v := range more {
-				arguments[k] = v
-			}
+			maps.Copy(arguments, more)
 			q := declareQueue(ch, suffix, arguments)
 			ch.Bind(q, "amq.direct", q, nil)
 			ch.Put("amq.direct", q, suffix)
@@ -315,9 +314,7 @@ func TestDeadLettersKeepOrderAndLargeBodies(t *testing.T) {
 // arguments in more.
 func deadLetterTo(to string, more amqp091.Map) amqp091.Map {
 	arguments := amqp091.Map{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": to}
-	for k, v := range more {
-		arguments[k] = v
-	}
+	maps.Copy(arguments, more)
 	return arguments
 }
 

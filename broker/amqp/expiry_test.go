@@ -1,6 +1,7 @@
 package amqp_test
 
 import (
+	"maps"
 	"strconv"
 	"testing"
 	"time"
@@ -11,9 +12,7 @@ import (
 
 func expiring(t *testing.T, name string, ms int32, more amqp091.Map) *amqp091.QueueDeclare {
 	arguments := amqp091.Map{"x-expires": ms}
-	for k, v := range more {
-		arguments[k] = v
-	}
+	maps.Copy(arguments, more)
 	return &amqp091.QueueDeclare{Queue: name, Durable: true, Arguments: table(t, arguments)}
 }
 

@@ -2,6 +2,7 @@ package amqp_test
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -18,9 +19,7 @@ var queueTypes = map[string]amqp091.Map{"K": {}, "Q": {"x-queue-type": "quorum"}
 func with(some, more amqp091.Map) amqp091.Map {
 	all := amqp091.Map{}
 	for _, m := range []amqp091.Map{some, more} {
-		for k, v := range m {
-			all[k] = v
-		}
+		maps.Copy(all, m)
 	}
 	return all
 }

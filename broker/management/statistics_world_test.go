@@ -98,7 +98,7 @@ func (f fields) number(name string) float64 {
 // "message_stats.".
 func (f fields) expect(assertions string) fields {
 	f.t.Helper()
-	for _, a := range strings.Fields(strings.ReplaceAll(assertions, "$.", "message_stats.")) {
+	for a := range strings.FieldsSeq(strings.ReplaceAll(assertions, "$.", "message_stats.")) {
 		if name, absent := strings.CutPrefix(a, "!"); absent {
 			if v, ok := f.values[name]; ok {
 				f.t.Errorf("%s: %s is %v, want none", f.path, name, v)

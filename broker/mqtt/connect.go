@@ -154,8 +154,8 @@ func (s *Server) limitExpiry(seconds uint32) uint32 {
 func (n *connection) credentials(l *mqtt.Login) auth.Login {
 	defaults := n.Defaults()
 	vhost, user := defaults.VhostName(), l.User
-	if at := strings.LastIndexByte(l.User, ':'); at >= 0 {
-		vhost, user = cmp.Or(l.User[:at], vhost), l.User[at+1:]
+	if prefix, name, ok := strings.CutLast(l.User, ":"); ok {
+		vhost, user = cmp.Or(prefix, vhost), name
 	}
 	n.vhost = vhost[:min(len(vhost), fsm.MaxNameBytes+1)]
 	if l.User != "" || l.Password != "" { // RabbitMQ does not complete partial credentials

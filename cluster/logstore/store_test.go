@@ -176,8 +176,7 @@ func TestRule17BitFlipsAreDetected(t *testing.T) {
 			mem := build()
 			must(t, vfs.FlipBit(mem, "log/"+name, bit))
 			s, err := Open(smallOptions(mem))
-			var corruption *DamageError
-			if errors.As(err, &corruption) {
+			if _, ok := errors.AsType[*DamageError](err); ok {
 				continue
 			}
 			must(t, err)

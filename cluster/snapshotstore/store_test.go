@@ -276,7 +276,7 @@ func TestCorruptionErrorNamesFile(t *testing.T) {
 // TestCorruptStreamFailsBeforeEnd flips a bit in each byte of the stream file. The reader must fail
 // before it has returned meta.Size bytes.
 func TestCorruptStreamFailsBeforeEnd(t *testing.T) {
-	for at := int64(0); at < int64(len("head||end")); at++ {
+	for at := range int64(len("head||end")) {
 		mem := newFS(t)
 		s := newStore(t, mem, 2)
 		writeFile(t, mem, "/data/queue.messages", []byte("0123456789"))

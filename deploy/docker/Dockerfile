@@ -1,7 +1,7 @@
 # An image with only the static binary, licence texts and public CAs. Build it from the repository root:
 #   docker build -f deploy/docker/Dockerfile -t warren .
 # See docs/operate/containers.md for how to run it.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

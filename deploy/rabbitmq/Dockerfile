@@ -3,7 +3,7 @@
 # See docs/start/replacing-rabbitmq.md for how to run it.
 ARG BASE=docker.io/library/debian:bookworm-slim
 
-FROM docker.io/library/golang:1.26 AS build
+FROM docker.io/library/golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

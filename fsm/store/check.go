@@ -13,8 +13,7 @@ func CheckIndex(files vfs.FS, name string, queue uint64, f File) error {
 	d := &Dir{fs: singleFile{files, name}, handles: make(map[string]*handle)}
 	defer d.Close()
 	_, err := d.ReadIndex(queue, f)
-	var corruption *Damage
-	if errors.As(err, &corruption) {
+	if corruption, ok := errors.AsType[*Damage](err); ok {
 		corruption.File = name
 	}
 	return err

@@ -3,6 +3,7 @@ package amqp091
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"reflect"
 	"testing"
 	"time"
@@ -112,9 +113,7 @@ func TestPropertyEditsChangeNothingElse(t *testing.T) {
 		}
 		with = want
 		with.Headers = Map{name: int64(7)}
-		for k, v := range want.Headers {
-			with.Headers[k] = v
-		}
+		maps.Copy(with.Headers, want.Headers)
 		added := b.AppendWithField(front, field)[5:]
 		if got := decoded(t, added); !reflect.DeepEqual(got, with) {
 			t.Fatalf("added: %+v; want %+v", got, with)
@@ -125,9 +124,7 @@ func TestPropertyEditsChangeNothingElse(t *testing.T) {
 		for k := range want.Headers {
 			with = want
 			with.Headers = Map{}
-			for k, v := range want.Headers {
-				with.Headers[k] = v
-			}
+			maps.Copy(with.Headers, want.Headers)
 			delete(with.Headers, k)
 			if got := decoded(t, b.AppendWithoutHeader(front, k)[5:]); !reflect.DeepEqual(got, with) {
 				t.Fatalf("without %q: %+v; want %+v", k, got, with)

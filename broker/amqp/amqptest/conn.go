@@ -144,8 +144,7 @@ func normalizeError(err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
-	var e *amqp091.Error
-	if errors.As(err, &e) {
+	if _, ok := errors.AsType[*amqp091.Error](err); ok {
 		return err
 	}
 	return io.EOF

@@ -27,10 +27,8 @@ type Addresses struct{ Native, AMQP, HTTP string }
 
 // NodeID returns the node ID part of a Raft server ID.
 func NodeID(server string) string {
-	if i := strings.LastIndexByte(server, '@'); i >= 0 {
-		return server[:i]
-	}
-	return server
+	id, _, _ := strings.CutLast(server, "@")
+	return id
 }
 
 // WireMember is the encoding of a Member in gossip, handshakes and status replies. It is a msgpack

@@ -59,7 +59,7 @@ func (w *world) lookup(ctx context.Context, _ string) (ips []netip.Addr, err err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	for _, text := range strings.Fields(answer) {
+	for text := range strings.FieldsSeq(answer) {
 		ips = append(ips, netip.MustParseAddr(text))
 	}
 	return ips, nil

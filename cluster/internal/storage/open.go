@@ -140,8 +140,7 @@ func (s *Stores) openStable() error {
 	}
 	dir := path.Join(s.opt.DataDir, "stable")
 	stable, err := stablestore.Open(s.opt.Files, dir, s.mustExist())
-	var corruption *stablestore.DamageError
-	if errors.As(err, &corruption) {
+	if corruption, ok := errors.AsType[*stablestore.DamageError](err); ok {
 		if err := s.moveAside("stable", corruption); err != nil {
 			return err
 		}

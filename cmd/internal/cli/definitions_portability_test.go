@@ -18,7 +18,7 @@ func TestExportWarnsOfNegativeDeliveryLimits(t *testing.T) {
 }
 
 func TestExportWarnsOfTheKeysOfWorkQueues(t *testing.T) {
-	for _, key := range strings.Fields("delivery-rate max-unacked fair-key delivery-rate-per-key max-unacked-per-key deliver-at-header") {
+	for key := range strings.FieldsSeq("delivery-rate max-unacked fair-key delivery-rate-per-key max-unacked-per-key deliver-at-header") {
 		p := portability{Policies: []portableEntry{{Name: "p", Definition: map[string]json.RawMessage{key: nil}}}}
 		if got := p.warnings(); len(got) != 1 || !strings.Contains(got[0], "only Warren has") {
 			t.Errorf("%s: got the warnings %q", key, got)

@@ -157,7 +157,7 @@ func TestNewNodeLimitsDeliveriesLikeRabbitMQ(t *testing.T) {
 	parked, err := ch.Consume("parked", "", true, false, false, false, nil)
 	must(t, err)
 	must(t, ch.Publish("", "work", false, false, amqp.Publishing{Body: []byte("poison")}))
-	for deliveries := 0; deliveries < 100; deliveries++ {
+	for deliveries := range 100 {
 		select {
 		case d := <-jobs:
 			must(t, d.Reject(true))

@@ -154,7 +154,7 @@ func (s *setUser) askPassword(user *client.User, exists bool, std Streams) (err 
 // parseTags splits a list of tags, drops repeated ones, and writes those that are roles in lower
 // case.
 func parseTags(text string) (tags []string) {
-	for _, tag := range strings.Fields(strings.ReplaceAll(text, ",", " ")) {
+	for tag := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
 		if lower := strings.ToLower(tag); slices.Contains(roles, lower) {
 			tag = lower
 		}

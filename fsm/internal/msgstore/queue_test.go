@@ -144,9 +144,7 @@ func (m *modelMessages) clone() *modelMessages {
 	c := *m
 	c.live, c.dying = slices.Clone(m.live), slices.Clone(m.dying)
 	c.counts = make(map[uint64]uint32)
-	for k, v := range m.counts {
-		c.counts[k] = v
-	}
+	maps.Copy(c.counts, m.counts)
 	c.locations = maps.Clone(m.locations)
 	return &c
 }

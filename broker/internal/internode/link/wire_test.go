@@ -86,8 +86,8 @@ func filled[T any]() *T {
 			fill(v.Index(0))
 			fill(v.Index(1))
 		case v.Kind() == reflect.Struct:
-			for i := range v.NumField() {
-				fill(v.Field(i))
+			for _, field := range v.Fields() {
+				fill(field)
 			}
 		}
 	}

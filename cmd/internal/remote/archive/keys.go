@@ -26,6 +26,7 @@ var (
 
 // NewKey returns the content of a new identity file, and its public key.
 func NewKey() (file, public string, err error) {
+	//lint:ignore SA1019 age before 1.3 cannot read a post-quantum key, which also combines with no earlier one
 	key, err := age.GenerateX25519Identity()
 	if err != nil {
 		return "", "", err
@@ -43,6 +44,7 @@ type Recipients struct {
 func ParseRecipients(texts []string) (r Recipients, err error) {
 	for _, text := range slices.Sorted(slices.Values(texts)) {
 		text = strings.ToLower(strings.TrimSpace(text))
+		//lint:ignore SA1019 existing archives have X25519 keys; post-quantum ones are accepted too
 		keys, err := age.ParseRecipients(strings.NewReader(text))
 		if err != nil {
 			return r, errors.New("expected a public key that begins with age1, as warren archive keygen prints it")

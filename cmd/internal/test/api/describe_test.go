@@ -172,7 +172,7 @@ func (d *description) text(t types.Type) string {
 	case *types.Signature:
 		return "func" + d.signature(t)
 	default: // a type parameter, or a literal struct or interface
-		return types.TypeString(t, path)
+		return strings.ReplaceAll(types.TypeString(t, path), "interface{}", "any")
 	}
 }
 

@@ -67,8 +67,8 @@ func split(uri string) (login, host, path string) {
 		rest = rest[:end]
 	}
 	host, path, _ = strings.Cut(rest, "/")
-	if at := strings.LastIndexByte(host, '@'); at >= 0 {
-		login, host = host[:at], host[at+1:]
+	if before, after, ok := strings.CutLast(host, "@"); ok {
+		login, host = before, after
 	}
 	return login, host, path
 }

@@ -1,22 +1,27 @@
 // node client.js publisher|consumer AMQP_URL OTLP_URL
 //
 // Only OpenTelemetry's instrumentation writes and reads the traceparent header.
+const { context, propagation, trace } = require("@opentelemetry/api");
+const { AsyncLocalStorageContextManager } = require("@opentelemetry/context-async-hooks");
+const { W3CTraceContextPropagator } = require("@opentelemetry/core");
 const { OTLPTraceExporter } = require("@opentelemetry/exporter-trace-otlp-proto");
 const { registerInstrumentations } = require("@opentelemetry/instrumentation");
 const { AmqplibInstrumentation } = require("@opentelemetry/instrumentation-amqplib");
-const sdk = require("@opentelemetry/sdk-trace-node");
+const sdk = require("@opentelemetry/sdk-trace");
 const assert = require("node:assert");
 
 const [role, broker, url] = process.argv.slice(2);
 const { NOT_RECORD, RECORD_AND_SAMPLED } = sdk.SamplingDecision;
 let sample = true;
-const provider = new sdk.NodeTracerProvider({
+const provider = new sdk.TracerProvider({
   sampler: new sdk.ParentBasedSampler({
     root: { shouldSample: () => ({ decision: sample ? RECORD_AND_SAMPLED : NOT_RECORD }) },
   }),
-  spanProcessors: [new sdk.BatchSpanProcessor(new OTLPTraceExporter({ url }))],
+  spanProcessors: [new sdk.BatchSpanProcessor({ exporter: new OTLPTraceExporter({ url }) })],
 });
-provider.register();
+context.setGlobalContextManager(new AsyncLocalStorageContextManager());
+propagation.setGlobalPropagator(new W3CTraceContextPropagator());
+trace.setGlobalTracerProvider(provider);
 registerInstrumentations({ instrumentations: [new AmqplibInstrumentation()] });
 const amqp = require("amqplib"); // after the instrumentation, which patches it while it loads
 

@@ -295,8 +295,7 @@ func (r *rabbitMQ) ctl(ctx context.Context, args ...string) ([]byte, error) {
 	c := exec.CommandContext(ctx, r.control, append([]string{"--quiet", "--node", "rabbit1@localhost"}, args...)...)
 	c.Env = append(os.Environ(), r.env...)
 	out, err := c.Output()
-	var failed *exec.ExitError
-	if errors.As(err, &failed) {
+	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = fmt.Errorf("rabbitmqctl %s: %w: %s", args[0], err, strings.TrimSpace(string(failed.Stderr)))
 	}
 	return out, err
