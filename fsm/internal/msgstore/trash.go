@@ -16,14 +16,15 @@ const firstTrashID = 1 << 63
 // number. It takes over whole chunks without decoding them.
 func (q *Queue) TrashExcept(b *Batch, kept []Run) uint64 {
 	pages := make([]levelPage, 0, len(q.chunks))
-	for _, c := range q.chunks {
+	selected, count := make([]slotSet, len(q.chunks)), 0
+	for i, c := range q.chunks {
 		var spared slotSet
 		spared, kept = within(kept, c.first())
-		if set := c.live.without(spared); set != (slotSet{}) {
-			pages = append(pages, levelPage{c.index, set})
+		if selected[i] = c.live.without(spared); selected[i] != (slotSet{}) {
+			pages, count = append(pages, levelPage{c.index, selected[i]}), count+selected[i].count()
 		}
 	}
-	return q.trashPages(b, pages)
+	return q.trashPages(b, pages, func([]levelPage) { q.removeSelected(selected, uint64(count)) })
 }
 
 // Trash moves a message to a batch. It returns false if the message is not live.
@@ -34,11 +35,12 @@ func (q *Queue) Trash(b *Batch, sequence uint64) bool {
 	}
 	p := levelPage{chunk: q.chunks[where].index}
 	p.set.add(position)
-	return q.trashPages(b, []levelPage{p}) > 0
+	return q.trashPages(b, []levelPage{p}, q.removePages) > 0
 }
 
-// trashPages moves live messages to b, which must be empty or belong to q. It keeps the slice.
-func (q *Queue) trashPages(b *Batch, pages []levelPage) uint64 {
+// trashPages moves live messages to b, which must be empty or belong to q. It keeps the slice. remove
+// has the effect of removePages; a purge passes a faster one, as each pass over the chunks misses the cache.
+func (q *Queue) trashPages(b *Batch, pages []levelPage, remove func([]levelPage)) uint64 {
 	if len(pages) == 0 {
 		return 0
 	}
@@ -49,20 +51,20 @@ func (q *Queue) trashPages(b *Batch, pages []levelPage) uint64 {
 	t.last, t.viewed, t.unpaged = q.last, nil, true
 	t.version++
 	q.unclaimPages(pages)
-	t.takeChunks(q, pages)
+	unsettled := t.takeChunks(q, pages)
 
 	var moved [len(totalsOf{})]uint64
 	for i, total := range q.totals() {
 		moved[i] = *total
 	}
 	before := t.sizes()
-	q.removePages(pages)
+	remove(pages)
 	after := q.totals()
 	for i, total := range t.totals() {
 		*total += moved[i] - *after[i]
 	}
-	for _, p := range pages {
-		t.settleChunk(p.chunk)
+	for _, index := range unsettled {
+		t.settleChunk(index)
 	}
 	b.add(t, pages, t.sizes().Minus(before))
 	return t.count - before.Count
@@ -90,8 +92,8 @@ func (q *Queue) unclaimPages(pages []levelPage) {
 }
 
 // takeChunks adds messages of from to the index of the trash q, but not to its totals. It shares the
-// chunks that removePages drops without changing them.
-func (q *Queue) takeChunks(from *Queue, pages []levelPage) {
+// chunks that removePages drops without changing them, and returns those that need settleChunk.
+func (q *Queue) takeChunks(from *Queue, pages []levelPage) (unsettled []uint64) {
 	if n := len(q.chunks); n > 0 && q.chunks[n-1].count == 0 {
 		q.drop(n - 1)
 	}
@@ -104,6 +106,7 @@ func (q *Queue) takeChunks(from *Queue, pages []levelPage) {
 			q.index -= c.heapBytes()
 			c.copyFrom(source, p.set)
 			q.index += c.heapBytes()
+			unsettled = append(unsettled, p.chunk)
 			continue
 		}
 		c := source
@@ -112,6 +115,9 @@ func (q *Queue) takeChunks(from *Queue, pages []levelPage) {
 			c = &chunk{index: p.chunk, epoch: q.epoch, serial: q.serial}
 			c.copyFrom(source, p.set)
 			c.packCopy() // many partial chunks must not be unpacked at once
+		}
+		if c.packed == nil || c.leveled != (slotSet{}) {
+			unsettled = append(unsettled, p.chunk)
 		}
 		added = append(added, c)
 		q.index += c.heapBytes()
@@ -123,12 +129,24 @@ func (q *Queue) takeChunks(from *Queue, pages []levelPage) {
 			slices.SortFunc(q.chunks[at:], func(a, b *chunk) int { return cmp.Compare(a.index, b.index) })
 		}
 	}
+	return unsettled
 }
 
 // settleChunk rids a chunk of the trash q of what only delivery needs: priorities and cached contents.
 func (q *Queue) settleChunk(index uint64) {
 	where, _ := q.find(index)
-	if c := q.chunks[where]; c.leveled != (slotSet{}) || c.cached > c.unwritten {
+	c := q.chunks[where]
+	if c.packed == nil && c.unwritten == 0 { // pack the slots, which a snapshot may share, without copying them
+		packed := *c
+		packed.leveled = slotSet{}
+		for _, s := range c.slots {
+			q.evictContent(&packed, &s)
+		}
+		packed.packCopy()
+		q.replace(where, &packed)
+		return
+	}
+	if c.leveled != (slotSet{}) || c.cached > c.unwritten {
 		c = q.own(where)
 		c.leveled = slotSet{}
 		for i := range c.slots {

@@ -194,7 +194,9 @@ func (q *Queue) livePages(image BatchImage) []levelPage {
 }
 
 // RestoreBatch moves the live messages that an image names to the empty batch b.
-func (q *Queue) RestoreBatch(b *Batch, image BatchImage) { q.trashPages(b, q.livePages(image)) }
+func (q *Queue) RestoreBatch(b *Batch, image BatchImage) {
+	q.trashPages(b, q.livePages(image), q.removePages)
+}
 
 // HasBatches reports whether RestoreBatch would find all messages of the images, one after another.
 func (q *Queue) HasBatches(images []BatchImage) bool {
