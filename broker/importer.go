@@ -187,8 +187,11 @@ func (i *Importer) applyAlone(ctx context.Context, v fsm.VhostInfo, c fsm.Comman
 		_, err = i.leadership.changePolicies(ctx, i.submissions, v, c, nil)
 		return err
 	}
-	i.leadership.vhostSettings.Lock()
-	defer i.leadership.vhostSettings.Unlock()
+	unlock, err := i.leadership.lockVhostSettings(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	_, err = i.submissions.Call(ctx, c)
 	return err
 }

@@ -78,7 +78,7 @@ type leadership struct {
 	anonymous string                        // the mode of anonymous access that accessChanged last saw
 	revoked   atomic.Pointer[chan struct{}] // closed when the last revokeLater has finished
 
-	vhostSettings sync.Mutex // held by UpdateVhostSettings until its command is applied
+	vhostSettings chan struct{} // see lockVhostSettings
 
 	usage *quota.Usage
 

@@ -43,6 +43,7 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 		lastSession: session,
 
 		parametersChanged: make(chan struct{}, 1),
+		vhostSettings:     make(chan struct{}, 1),
 	}
 	l.context, l.cancel = context.WithCancel(context.Background())
 	l.permits.Context = l.context

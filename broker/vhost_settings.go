@@ -63,8 +63,11 @@ func (s *Session) UpdateVhostSettings(ctx context.Context, vhost string, change 
 	if err := s.permit.Require(auth.Administrator); err != nil {
 		return err
 	}
-	s.leadership.vhostSettings.Lock()
-	defer s.leadership.vhostSettings.Unlock()
+	unlock, err := s.leadership.lockVhostSettings(ctx)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	v, found := s.machine.Vhost(vhost)
 	if !found {
 		return errorf(fsm.NotFound, "NOT_FOUND - no vhost '%s'", vhost)
@@ -83,6 +86,17 @@ func (s *Session) UpdateVhostSettings(ctx context.Context, vhost string, change 
 		s.log.Warn("the tracing flag has no effect; follow messages with warren trace", "vhost", vhost)
 	}
 	return err
+}
+
+// lockVhostSettings waits until no other update is in flight. The holder waits for the log, so the wait
+// must end with ctx.
+func (l *leadership) lockVhostSettings(ctx context.Context) (unlock func(), err error) {
+	select {
+	case l.vhostSettings <- struct{}{}:
+		return func() { <-l.vhostSettings }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // VhostSettings returns the settings of a vhost.
