@@ -16,8 +16,8 @@ import (
 
 // discardMeanings describes the reasons of docs/operate/discards.md that a queue can outlive.
 var discardMeanings = map[string]string{
-	"purged":                 "the queue was purged; see warren trash list",
-	"delivery_limit":         "they exceeded the delivery limit; see warren trash list",
+	"purged":                 "the queue was purged; the trash may have them",
+	"delivery_limit":         "they exceeded the delivery limit; the trash may have them",
 	"rejected":               "consumers rejected them, and the queue has no dead-letter exchange",
 	"expired":                "their TTL ended, and the queue has no dead-letter exchange",
 	"maxlen":                 "the queue was full, and has no dead-letter exchange",

@@ -192,10 +192,7 @@ func (d *deleteTrash) Run(ctx context.Context, std Streams) error {
 		return err
 	}
 	if d.All && d.Queue == "" && !d.Yes {
-		if err := printTrash(std.Err, list); err != nil || keyboard(std.In) == nil {
-			return cmp.Or(err, usageErrorf("nothing was changed: add --yes to delete these entries"))
-		}
-		if err := confirm(ctx, std.In, std.Err, "Do you want to delete these entries for good?"); err != nil {
+		if err := confirmDeletion(ctx, std, list); err != nil {
 			return err
 		}
 	}
@@ -212,4 +209,12 @@ func (d *deleteTrash) Run(ctx context.Context, std Streams) error {
 		}
 	}
 	return nil
+}
+
+// confirmDeletion lists entries, and asks whether to delete them. It fails without a terminal.
+func confirmDeletion(ctx context.Context, std Streams, list []*trashEntry) error {
+	if err := printTrash(std.Err, list); err != nil || keyboard(std.In) == nil {
+		return cmp.Or(err, usageErrorf("nothing was changed: add --yes to delete these entries"))
+	}
+	return confirm(ctx, std.In, std.Err, "Do you want to delete these entries for good?")
 }

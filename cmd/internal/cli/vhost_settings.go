@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,6 +23,7 @@ type setVhost struct {
 	Protected        *bool   `negatable:"" help:"Refuse to delete the virtual host; --no-protected allows it again."`
 
 	Trash *time.Duration `placeholder:"TIME" help:"How long purged and deleted messages stay restorable (default: 24h). It also applies to those in the trash already, so 0 deletes them and turns the trash off."`
+	Yes   bool           `help:"Do not ask if --trash deletes entries in the trash."`
 }
 
 // vhostSettings holds the settings in a vhost's JSON. A PUT keeps those that are omitted.
@@ -52,6 +54,9 @@ func (s *setVhost) Run(ctx context.Context, std Streams) error {
 	if err := api.Get(ctx, path, &before); adminapi.Status(err) == http.StatusNotFound {
 		done = "created"
 	} else if err != nil {
+		return err
+	}
+	if err := s.confirmTrashTime(ctx, std, before); err != nil {
 		return err
 	}
 	wanted := s.merge(before)
@@ -109,4 +114,20 @@ func (s *setVhost) merge(current vhostSettings) vhostSettings {
 		v.DefaultQueueType = current.DefaultQueueType
 	}
 	return v
+}
+
+// confirmTrashTime asks before a shorter time ends entries in the trash at once.
+func (s *setVhost) confirmTrashTime(ctx context.Context, std Streams, before vhostSettings) error {
+	if s.Yes || s.Trash == nil || before.Trash == nil || s.Trash.Milliseconds() >= *before.Trash {
+		return nil
+	}
+	trash := trashTarget{adminTarget: s.adminTarget}
+	trash.Vhost = s.Name
+	list, err := trash.entries(ctx)
+	shortening := time.Duration(*before.Trash)*time.Millisecond - *s.Trash
+	list = slices.DeleteFunc(list, func(e *trashEntry) bool { return *s.Trash > 0 && time.Until(e.Ends) > shortening })
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	return confirmDeletion(ctx, std, list)
 }

@@ -40,13 +40,13 @@ const ACTIONS = {
     done: 'Purged',
     method: 'DELETE',
     suffix: '/contents',
-    effect: 'This permanently removes their ready messages.',
+    effect: 'This removes their ready messages.',
   },
   Delete: {
     done: 'Deleted',
     method: 'DELETE',
     suffix: '',
-    effect: 'This permanently deletes the queues and their messages, and cancels any consumers.',
+    effect: 'This deletes the queues and their messages, and cancels any consumers.',
   },
 };
 /** @typedef {keyof typeof ACTIONS} Verb */

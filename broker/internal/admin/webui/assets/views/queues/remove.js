@@ -49,7 +49,7 @@ export async function purgeDialog(page, vhost, name) {
       h(
         'p',
         {},
-        'This permanently removes ',
+        'This removes ',
         h('strong', {}, plural(counts.messages_ready, 'ready message')),
         scheduled > 0 && [' and ', h('strong', {}, plural(scheduled, 'scheduled message'))],
         ', and any that arrive before you confirm. Nothing is dead-lettered.',
@@ -88,7 +88,7 @@ export async function deleteDialog(page, vhost, name, noun) {
       h(
         'p',
         {},
-        `This permanently deletes the ${noun}, its ${noun === 'stream' ? 'cursors, its ' : ''}bindings and `,
+        `This deletes the ${noun}, its ${noun === 'stream' ? 'cursors, its ' : ''}bindings and `,
         h('strong', {}, plural(messages, 'message')),
         consumers > 0 ? `, and cancels ${plural(consumers, 'consumer')}.` : '.',
         messages > 0 && ' Messages that arrive before you confirm are deleted too.',
