@@ -26,10 +26,8 @@ func TestFollowerCatchesUpFromSnapshot(t *testing.T) {
 	for round := 0; ; round++ {
 		var confirms []*client.Confirm
 		for i := range 512 {
-			queue := "kept"
-			if i%4 != 0 {
-				queue = "churned"
-			}
+			// The log is kept while it is smaller than a snapshot, which includes the trash.
+			queue := []string{"kept", "churned", "unroutable", "unroutable"}[i%4]
 			confirm, err := ch.PublishAsync(t.Context(), "", queue, client.Message{Body: body})
 			c.check(err)
 			confirms = append(confirms, confirm)
