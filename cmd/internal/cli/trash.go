@@ -51,16 +51,20 @@ func (t *trashTarget) entries(ctx context.Context) (list []*trashEntry, err erro
 	if t.api, err = t.admin(ctx); err != nil {
 		return nil, err
 	}
+	return readTrash(ctx, t.api, t.Vhost, t.Queue)
+}
+
+func readTrash(ctx context.Context, api *adminapi.Client, vhost, queue string) (list []*trashEntry, err error) {
 	var all []json.RawMessage
-	if err = t.api.Get(ctx, adminapi.Path("trash", t.Vhost), &all); adminapi.Status(err) == http.StatusNotFound {
-		if t.api.Get(ctx, adminapi.Path("vhosts", t.Vhost), nil) == nil {
+	if err = api.Get(ctx, adminapi.Path("trash", vhost), &all); adminapi.Status(err) == http.StatusNotFound {
+		if api.Get(ctx, adminapi.Path("vhosts", vhost), nil) == nil {
 			return nil, errors.New("the leader's release has no trash; upgrade the cluster")
 		}
-		return nil, fmt.Errorf("there is no virtual host %s", t.Vhost)
+		return nil, fmt.Errorf("there is no virtual host %s", vhost)
 	}
 	for _, encoded := range all {
 		e := &trashEntry{encoded: encoded}
-		if err = cmp.Or(err, json.Unmarshal(encoded, e)); t.Queue == "" || e.Queue == t.Queue {
+		if err = cmp.Or(err, json.Unmarshal(encoded, e)); queue == "" || e.Queue == queue {
 			list = append(list, e)
 		}
 	}

@@ -56,7 +56,7 @@ func (s *setVhost) Run(ctx context.Context, std Streams) error {
 	} else if err != nil {
 		return err
 	}
-	if err := s.confirmTrashTime(ctx, std, before); err != nil {
+	if err := s.confirmTrashTime(ctx, std, api, before); err != nil {
 		return err
 	}
 	wanted := s.merge(before)
@@ -117,13 +117,11 @@ func (s *setVhost) merge(current vhostSettings) vhostSettings {
 }
 
 // confirmTrashTime asks before a shorter time ends entries in the trash at once.
-func (s *setVhost) confirmTrashTime(ctx context.Context, std Streams, before vhostSettings) error {
+func (s *setVhost) confirmTrashTime(ctx context.Context, std Streams, api *adminapi.Client, before vhostSettings) error {
 	if s.Yes || s.Trash == nil || before.Trash == nil || s.Trash.Milliseconds() >= *before.Trash {
 		return nil
 	}
-	trash := trashTarget{adminTarget: s.adminTarget}
-	trash.Vhost = s.Name
-	list, err := trash.entries(ctx)
+	list, err := readTrash(ctx, api, s.Name, "")
 	shortening := time.Duration(*before.Trash)*time.Millisecond - *s.Trash
 	list = slices.DeleteFunc(list, func(e *trashEntry) bool { return *s.Trash > 0 && time.Until(e.Ends) > shortening })
 	if err != nil || len(list) == 0 {
