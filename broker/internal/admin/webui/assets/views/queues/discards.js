@@ -31,7 +31,8 @@ const REASONS = {
 /** The reasons of a remaining queue for which the trash can keep messages. */
 const RESTORABLE = ['purged', 'delivery_limit'];
 
-export const COUNTED_SINCE = 'The counts began when the leader last started or installed a snapshot.';
+export const COUNTED_SINCE =
+  'The counts began when the leader last started or installed a snapshot.';
 
 /** @param {string} reason */
 export const reasonLabel = (reason) => REASONS[reason]?.[0] ?? reason;
