@@ -310,6 +310,12 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyDeleteCursor(c)
 	case *CopyToStream:
 		return s.applyCopyToStream(c)
+	case *AppendToStream:
+		return s.applyAppendToStream(c)
+	case *StoreOffset:
+		return s.applyStoreOffset(c)
+	case *DeleteStreamName:
+		return s.applyDeleteStreamName(c)
 	case *PutShovelPosition:
 		return s.parameters.PutPosition(c)
 	case *ConnectMQTT:

@@ -93,6 +93,10 @@ type (
 	DeleteTrash           = command.DeleteTrash
 	PutTrashTime          = command.PutTrashTime
 	TrashCause            = command.TrashCause
+	AppendToStream        = command.AppendToStream
+	StoreOffset           = command.StoreOffset
+	DeleteStreamName      = command.DeleteStreamName
+	StreamNameKind        = command.StreamNameKind
 	RecordClient          = command.RecordClient
 	LeaderResumed         = command.LeaderResumed
 	Steps                 = command.Steps
@@ -211,6 +215,9 @@ const (
 	OpLimitDelayIDs         = command.OpLimitDelayIDs
 	OpDeleteTrash           = command.OpDeleteTrash
 	OpPutTrashTime          = command.OpPutTrashTime
+	OpAppendToStream        = command.OpAppendToStream
+	OpStoreOffset           = command.OpStoreOffset
+	OpDeleteStreamName      = command.OpDeleteStreamName
 	OpRecordClient          = command.OpRecordClient
 	OpLeaderResumed         = command.OpLeaderResumed
 	OpSteps                 = command.OpSteps
@@ -300,6 +307,12 @@ func Size(c Command) int { return command.Size(c) }
 // Check returns an error if Apply could not decode c, which would stop every node. Commands built
 // from client input must be checked before they are proposed.
 func Check(c Command) error { return command.Check(c) }
+
+// The values of StreamNameKind.
+const (
+	PublisherName = command.PublisherName
+	OffsetName    = command.OffsetName
+)
 
 // The values of TrashCause.
 const (

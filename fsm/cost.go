@@ -26,7 +26,7 @@ const (
 type Cost struct {
 	Work int64 // in queued copies of a message, or what takes as long
 	// Copies and CopyBytes count the copies of its messages, except the first of each. CopyBytes
-	// also counts what dead-lettering adds to that one.
+	// also counts what dead-lettering adds to that one, and the overhead of an AppendToStream's messages.
 	Copies, CopyBytes int64
 	// Refusal is not OK for a message or transaction that exceeds a limit on its work.
 	Refusal Result
@@ -95,6 +95,8 @@ func (e *estimator) estimate(c Command) (cost Cost) {
 		e.addTransaction(&cost, c)
 	case *PublishOrDefer:
 		e.addTransaction(&cost, &c.Transaction)
+	case *AppendToStream:
+		cost.Work, cost.CopyBytes = int64(c.Messages), int64(c.Messages)*copyOverhead
 	case *DeadLetter:
 		if q := e.state().dying[c.Queue]; q != nil {
 			reason, _ := q.messages.DeathReason(c.Sequence)

@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
+	"github.com/warrenmq/warren/fsm/internal/tables/streamname"
 )
 
 // MaxCursors is the maximum number of cursors of a stream.
@@ -216,6 +217,7 @@ func (c *imageCheck) checkStreams(totals map[uint64]msgstore.Totals) {
 				q.Awaited == 0 && totals[q.Number].Dying == 0, "stream", q.Name, "is inconsistent")
 		}
 	}
+	streamname.Check(c.streamNames.Rows, &c.Report)
 	counts := map[uint64]int{}
 	for _, x := range c.streams.Cursors {
 		c.object("cursor", x.Number, c.vhostOf[x.Queue], x.Name, nil)

@@ -61,6 +61,7 @@ const (
 	LevelCombinedPolicies = feature.CombinedPolicies
 	LevelCopyOrigins      = feature.CopyOrigins
 	LevelGuards           = feature.Guards
+	LevelStreamProtocol   = feature.StreamProtocol
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

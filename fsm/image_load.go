@@ -43,7 +43,7 @@ func (i *image) fill(s *state, messages map[uint64]*msgstore.Queue) error {
 		i.v17.Marks.load, i.mqttQueues.load, i.holds.load, i.workQueues.loadPaused, i.v30.Uncounted.load, i.trash.load,
 		i.insertQueues,
 		// What refers to queues.
-		i.mqttQueues.pair, i.loadBindings, i.streams.load, i.loadProducers, i.loadUploadsAndWindows,
+		i.mqttQueues.pair, i.loadBindings, i.streams.load, i.streamNames.load, i.loadProducers, i.loadUploadsAndWindows,
 		i.annotated.load, i.workQueues.loadDelayIDs, i.mqtt.load, i.restore.load)
 }
 

@@ -50,6 +50,7 @@ type sections struct {
 	scale         scaleSection
 	v30           sectionV30
 	trash         trashSection
+	streamNames   streamNamesSection
 }
 
 type listedSection struct {
@@ -82,6 +83,7 @@ func (i *image) list() []listedSection {
 		{feature.ScaledLimits, &i.scale},
 		{feature.ScheduledJobs, &i.v30},
 		{feature.Trash, &i.trash},
+		{feature.StreamProtocol, &i.streamNames},
 	}
 }
 

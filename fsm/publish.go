@@ -261,10 +261,7 @@ func (s *state) enqueueUntil(queues []*queue, c *msgstore.Content, expires int64
 		case q.messages.Bytes() == longest.messages.Bytes():
 			longest = older(longest, q)
 		}
-		if !q.grown {
-			q.grown = true
-			s.entry.grown = append(s.entry.grown, q.number)
-		}
+		s.noteGrown(q)
 	}
 	s.copiedBytes += uint64(max(len(queues)-refused-1, 0)) * c.Size()
 	if len(s.overfull) > 0 {
@@ -275,6 +272,13 @@ func (s *state) enqueueUntil(queues []*queue, c *msgstore.Content, expires int64
 		s.enforceDedupLimit(queues[0].vhost)
 	}
 	return refused, longest
+}
+
+func (s *state) noteGrown(q *queue) {
+	if !q.grown {
+		q.grown = true
+		s.entry.grown = append(s.entry.grown, q.number)
+	}
 }
 
 // newContent allocates the content of a message whose body has the given size.

@@ -23,12 +23,13 @@ func (s *state) initStream(q *queue) {
 	s.streams[q.number] = q
 }
 
-// forgetStream drops the cursors of a deleted stream.
+// forgetStream drops the cursors, publishers and offsets of a deleted stream.
 func (s *state) forgetStream(q *queue) {
 	for _, c := range q.stream.cursors {
 		s.sum -= c.digest(q.number)
 		s.charge(q.vhost, c.size(), -1)
 	}
+	s.charge(q.vhost, s.streamNames.DeleteStream(q.number), -1)
 	delete(s.streams, q.number)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 	"github.com/warrenmq/warren/fsm/internal/tables/retained"
+	"github.com/warrenmq/warren/fsm/internal/tables/streamname"
 	"github.com/warrenmq/warren/fsm/internal/tables/trash"
 	"github.com/warrenmq/warren/fsm/internal/tables/upload"
 )
@@ -34,6 +35,7 @@ type tables struct {
 	retained     retained.Table
 	delayIDs     delayid.Table
 	trash        trash.Table
+	streamNames  streamname.Table
 	scale        scale.Factor
 }
 
@@ -69,7 +71,7 @@ func (s *state) initTables() {
 func (t *tables) hashSum() uint64 {
 	return t.access.Sum() + t.parameters.Sum() + t.policies.Sum() + t.records.sum + t.dedup.Sum() + t.uploads.Sum() +
 		t.producers.Sum() + t.annotations.Sum() + t.failures.Sum() + t.mqttSessions.Sum() + t.retained.Sum() + t.clients.Sum() +
-		t.delayIDs.Sum() + t.trash.Sum() + t.scale.Sum()
+		t.delayIDs.Sum() + t.trash.Sum() + t.streamNames.Sum() + t.scale.Sum()
 }
 
 // deleteVhost skips the tables whose rows belong to a session, an exchange or a queue.
@@ -110,6 +112,7 @@ type clientTables struct {
 	retained              keyed.View[retained.Message]
 	delayIDs              delayid.View
 	trash                 trash.Image
+	streamNames           streamname.View
 }
 
 func (t *tables) view() tablesView {
@@ -118,7 +121,8 @@ func (t *tables) view() tablesView {
 	v.parameters, v.shovels, v.upstreams = t.parameters.View()
 	v.policies, v.keptPolicies, v.combinable = t.policies.View()
 	v.clientTables = clientTables{t.records.view(), t.clients.View(), t.uploads.View(), t.dedup.View(), t.producers.View(),
-		t.annotations.View(), t.failures.View(), t.mqttSessions.View(), t.retained.View(), t.delayIDs.View(), t.trash.Image()}
+		t.annotations.View(), t.failures.View(), t.mqttSessions.View(), t.retained.View(), t.delayIDs.View(), t.trash.Image(),
+		t.streamNames.View()}
 	return v
 }
 

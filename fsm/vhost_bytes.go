@@ -23,11 +23,19 @@ func (s *state) checkVhostBytes(e *exchange, p *Publish) Result {
 	if !v.limitsMessages() || s.entry.capacityChecked || v.hasCapacity(s.sizeOf(p, len(v.queues)+len(v.exchanges))) {
 		return Result{}
 	}
-	limit, held, exceeded := v.exceededBy(v.usage.messages, s.growth(e, p, false))
+	r := v.refuseBeyondLimits(s.growth(e, p, false))
+	if r.Code != OK {
+		s.counters.refusedMaxBytes++
+	}
+	return r
+}
+
+// refuseBeyondLimits refuses new messages that would exceed a limit of the vhost.
+func (v *vhost) refuseBeyondLimits(more msgstore.Sizes) Result {
+	limit, held, exceeded := v.exceededBy(v.usage.messages, more)
 	if !exceeded {
 		return Result{}
 	}
-	s.counters.refusedMaxBytes++
 	unit := "bytes"
 	if limit == limitMessages {
 		unit = "messages"

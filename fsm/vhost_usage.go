@@ -119,8 +119,9 @@ func (m *Machine) VhostSize(vhost uint64) VhostSize {
 	return size
 }
 
-// Growth returns what a PutQueue, PutExchange, PutBinding, PutPolicy, PutCursor or MQTT command would add to
-// VhostSize.Memory. It is 0 if the object exists or something that it refers to does not.
+// Growth returns what a PutQueue, PutExchange, PutBinding, PutPolicy, PutCursor, StoreOffset,
+// *AppendToStream or MQTT command would add to VhostSize.Memory.
+// It is 0 if the object exists or something that it refers to does not.
 func (m *Machine) Growth(c Command) uint64 {
 	if c, ok := c.(PutBinding); ok {
 		return m.bindingGrowth(c)
@@ -146,6 +147,12 @@ func (m *Machine) Growth(c Command) uint64 {
 	case PutCursor:
 		if q := s.streams[c.Queue]; q != nil && q.stream.cursors[c.Name] == (cursor{}) {
 			return footprint.Cursor(c.Name).Memory()
+		}
+	case StoreOffset:
+		return s.streamNameGrowth(c.Queue, OffsetName, c.Name)
+	case *AppendToStream:
+		if c.Publisher != "" {
+			return s.streamNameGrowth(c.Queue, PublisherName, c.Publisher)
 		}
 	}
 	return s.mqttGrowth(c)

@@ -15,33 +15,41 @@ const scanBuffer = 1 << 20
 // the file. A truncated file or a persistent I/O error is a *Damage, like a checksum mismatch,
 // because the data can be repaired from another node.
 func (d *Dir) Read(queue uint64, number uint32, from, to int64) ([]byte, error) {
+	b := make([]byte, to-from)
+	if err := d.ReadInto(b, queue, number, from); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// ReadInto is like Read, but fills b.
+func (d *Dir) ReadInto(b []byte, queue uint64, number uint32, from int64) error {
 	name := d.Path(queue, number)
 	h, err := d.acquire(name)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer d.release(h)
 	if queue == Segments {
 		queue = 0
 	}
-	return readRange(h.file, name, queue, from, to)
+	return readRange(b, h.file, name, queue, from)
 }
 
-func readRange(file io.ReaderAt, name string, queue uint64, from, to int64) ([]byte, error) {
-	b := make([]byte, to-from)
+func readRange(b []byte, file io.ReaderAt, name string, queue uint64, from int64) error {
 	err := readFull(file, b, from)
 	if errors.Is(err, syscall.EIO) { // retry once: the error may be transient
 		err = readFull(file, b, from)
 	}
 	switch {
 	case err == nil:
-		return b, nil
+		return nil
 	case err == io.ErrUnexpectedEOF:
-		return nil, &Damage{File: name, Offset: from, Queue: queue, What: "the file is truncated"}
+		return &Damage{File: name, Offset: from, Queue: queue, What: "the file is truncated"}
 	case errors.Is(err, syscall.EIO):
-		return nil, &Damage{File: name, Offset: from, Queue: queue, What: err.Error()}
+		return &Damage{File: name, Offset: from, Queue: queue, What: err.Error()}
 	default:
-		return nil, fmt.Errorf("read message file %s: %w", name, err)
+		return fmt.Errorf("read message file %s: %w", name, err)
 	}
 }
 

@@ -91,9 +91,18 @@ func (w *Writer) AppendBody(body []byte) Reference {
 
 // ReadLog is like Dir.Read for a segment that is still part of the log.
 func ReadLog(f *segment.File, from, to int64) ([]byte, error) {
+	b := make([]byte, to-from)
+	if err := ReadLogInto(b, f, from); err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// ReadLogInto is like ReadLog, but fills b.
+func ReadLogInto(b []byte, f *segment.File, from int64) error {
 	if !f.Pin() {
-		return nil, fmt.Errorf("%w: %s", ErrGone, f.Name())
+		return fmt.Errorf("%w: %s", ErrGone, f.Name())
 	}
 	defer f.Unpin()
-	return readRange(f, f.Name(), 0, from, to)
+	return readRange(b, f, f.Name(), 0, from)
 }

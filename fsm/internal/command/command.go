@@ -59,6 +59,8 @@ func Size(c Command) int {
 		return fixed + c.size()
 	case CopyToStream:
 		return Size(&c)
+	case *AppendToStream:
+		return fixed + len(c.Publisher) + len(c.Entries)
 	case *EnqueueScheduled:
 		return fixed + c.size() + 9*len(c.Due)
 	case *Schedule:

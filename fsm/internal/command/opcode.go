@@ -102,6 +102,9 @@ const (
 	OpLimitDelayIDs         Opcode = 128
 	OpDeleteTrash           Opcode = 129
 	OpPutTrashTime          Opcode = 130
+	OpAppendToStream        Opcode = 131
+	OpStoreOffset           Opcode = 132
+	OpDeleteStreamName      Opcode = 133
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -211,6 +214,9 @@ func init() {
 		OpLimitDelayIDs:         {level: feature.ScheduledJobs, decode: decodeLimitDelayIDs},
 		OpDeleteTrash:           {level: feature.Trash, decode: decodeDeleteTrash},
 		OpPutTrashTime:          {level: feature.Trash, decode: decodePutTrashTime},
+		OpAppendToStream:        {level: feature.StreamProtocol, decode: decodeAppendToStream},
+		OpStoreOffset:           {level: feature.StreamProtocol, decode: decodeStoreOffset},
+		OpDeleteStreamName:      {level: feature.StreamProtocol, decode: decodeDeleteStreamName},
 	}
 }
 

@@ -118,7 +118,7 @@ func (m *merger) advance(c *mergeCursor) bool {
 	}
 	if len(m.heads) > 0 {
 		// A message with an unreadable or corrupt ID is not shared, and reading its content fails.
-		_ = readRanges(m.Files.dir, m.heads, func(at *fileRange, head []byte) error {
+		_ = readRanges(m.Files.dir, m.heads, newBuffer, func(at *fileRange, head []byte) error {
 			c.ahead[at.load].id = store.ClaimedID(head)
 			return nil
 		})

@@ -80,7 +80,7 @@ func load(dir *store.Dir, queue uint64, out []Message, loads []PendingRead) erro
 			bodies = append(bodies, fileRange{i, source{log: b.entry.File}, extentAt(b.start(), b.length)})
 		}
 	}
-	err := readRanges(dir, records, func(at *fileRange, frame []byte) error {
+	err := readRanges(dir, records, newBuffer, func(at *fileRange, frame []byte) error {
 		var r store.Record
 		s, msg := &loads[at.load].slot, &out[loads[at.load].at]
 		if !loads[at.load].isPartial() {
@@ -100,7 +100,7 @@ func load(dir *store.Dir, queue uint64, out []Message, loads []PendingRead) erro
 		return nil
 	})
 	if err == nil {
-		err = readRanges(dir, bodies, func(at *fileRange, body []byte) error {
+		err = readRanges(dir, bodies, newBuffer, func(at *fileRange, body []byte) error {
 			msg := &out[loads[at.load].at]
 			if msg.Body = body; msg.content().Digest() != loads[at.load].slot.hash {
 				return at.corruption(dir, bodyMismatch)
@@ -137,11 +137,18 @@ func extentAt(offset, length uint32) store.Extent {
 	return store.Extent{From: int64(offset), To: int64(offset) + int64(length)}
 }
 
-func (s source) read(dir *store.Dir, from, to int64) ([]byte, error) {
+func (s source) read(dir *store.Dir, b []byte, from int64) error {
 	if s.log != nil {
-		return store.ReadLog(s.log, from, to)
+		return store.ReadLogInto(b, s.log, from)
 	}
-	return dir.Read(s.queue, s.number, from, to)
+	return dir.ReadInto(b, s.queue, s.number, from)
+}
+
+func newBuffer(size int64) []byte {
+	if size > largeBody {
+		collectBefore(size)
+	}
+	return make([]byte, size)
 }
 
 func (r *fileRange) corruption(dir *store.Dir, what string) error {
@@ -152,7 +159,7 @@ func (r *fileRange) corruption(dir *store.Dir, what string) error {
 }
 
 // readRanges calls yield with the bytes of each range, and combines nearby ranges into one read.
-func readRanges(dir *store.Dir, ranges []fileRange, yield func(*fileRange, []byte) error) error {
+func readRanges(dir *store.Dir, ranges []fileRange, allocate func(size int64) []byte, yield func(*fileRange, []byte) error) error {
 	for len(ranges) > 0 {
 		first, n := &ranges[0], 1
 		from, to := first.From, first.To
@@ -163,10 +170,8 @@ func readRanges(dir *store.Dir, ranges []fileRange, yield func(*fileRange, []byt
 			}
 			to = r.To
 		}
-		if to-from > largeBody {
-			collectBefore(to - from)
-		}
-		b, err := first.read(dir, from, to)
+		b := allocate(to - from)
+		err := first.read(dir, b, from)
 		for i := 0; i < n && err == nil; i++ {
 			r := &ranges[i]
 			err = yield(r, b[r.From-from:r.To-from:r.To-from])

@@ -41,6 +41,7 @@ const (
 	SeedDelayID     = 0xdb0c2e0d64f98fa7
 	SeedScale       = 0x47b5481dbefa4fa4
 	SeedTrash       = 0x428a2f98d728ae22
+	SeedStreamName  = 0x7137449123ef65cd
 )
 
 // Mix folds the word x into the hash h. The result depends on the order of the words.

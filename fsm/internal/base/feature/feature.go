@@ -201,4 +201,7 @@ const (
 	// Trash is the level from which purged and deleted messages, and those over a delivery limit, can be
 	// restored.
 	Trash = 28
+	// StreamProtocol is the level from which nodes serve RabbitMQ's stream protocol, and streams keep the
+	// IDs of its publishers and the offsets of its consumers.
+	StreamProtocol = 28
 )

@@ -28,6 +28,7 @@ const (
 	bindingBytes   = 512
 	policyBytes    = 4096
 	cursorBytes    = 192
+	nameBytes      = 256 // of a stream's publisher or stored offset
 	wordBytes      = 96  // a node of a topic exchange's trie
 	conditionBytes = 160 // an entry of a headers exchange's index
 
@@ -101,6 +102,9 @@ func LargePolicy(name, pattern string, size int, definition []byte) Size {
 
 // Cursor returns the size of a stream's cursor.
 func Cursor(name string) Size { return Size{Cursors, len(name), cursorBytes} }
+
+// StreamNames returns the size of a stream's publishers and stored offsets, whose names take bytes.
+func StreamNames(count, bytes int) Size { return Size{Cursors, bytes, count * nameBytes} }
 
 // Total is a sum of sizes. The zero value is empty.
 type Total struct {
