@@ -52,6 +52,12 @@ func (n *Node) VerifyLeader(ctx context.Context) error {
 	}
 }
 
+// NotifyCommit makes a follower learn soon that the entry with the given index and term is committed.
+// It does not block.
+func (n *Node) NotifyCommit(server string, index, term uint64) {
+	n.transport.NotifyCommit(raft.ServerID(server), index, term)
+}
+
 // Heard returns when this node, as leader, last sent an RPC that the given server answered. It
 // returns the zero time if there was none.
 func (n *Node) Heard(server string) time.Time { return n.transport.LastContact(raft.ServerID(server)) }

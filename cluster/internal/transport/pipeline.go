@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -17,7 +18,7 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddres
 	}
 	pace := newFollowerPace()
 	wait := func(sent *raft.AppendEntriesRequest) { t.pacing.wait(pace, sent) }
-	return newPipeline(inner, t.prepareAppend, wait, func(f raft.AppendFuture) {
+	p := newPipeline(inner, t.prepareAppend, wait, func(f raft.AppendFuture) {
 		if f.Error() == nil {
 			t.recordAnswer(id, f.Start(), f.Request(), f.Response())
 		}
@@ -26,7 +27,10 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, to raft.ServerAddres
 		} else {
 			pace.wake()
 		}
-	}), nil
+	})
+	t.notices.pipelines.Store(id, p)
+	p.forget = func() { t.notices.pipelines.CompareAndDelete(id, p) }
+	return p, nil
 }
 
 // pipeline forwards responses up to and including the first failure and discards the rest, so that
@@ -39,19 +43,24 @@ type pipeline struct {
 	failed    atomic.Bool
 	responses chan raft.AppendFuture
 	closed    chan struct{} // closed by Close, which Raft calls once
-	ended     chan struct{} // closed when forwardResponses returns
+	work      sync.WaitGroup
+	forget    func() // called by Close
+
+	notice  commitNotice
+	sending chan struct{} // has an element while a request or a notice is sent
 }
 
 func newPipeline(inner raft.AppendPipeline, prepare func(*raft.AppendEntriesRequest) error,
 	wait func(*raft.AppendEntriesRequest), observe func(raft.AppendFuture)) *pipeline {
 	p := &pipeline{AppendPipeline: inner, prepare: prepare, wait: wait, observe: observe,
-		responses: make(chan raft.AppendFuture), closed: make(chan struct{}), ended: make(chan struct{})}
-	go p.forwardResponses()
+		responses: make(chan raft.AppendFuture), closed: make(chan struct{}), forget: func() {},
+		notice: commitNotice{wake: make(chan struct{}, 1)}, sending: make(chan struct{}, 1)}
+	p.work.Go(p.forwardResponses)
+	p.work.Go(p.sendNotices)
 	return p
 }
 
 func (p *pipeline) forwardResponses() {
-	defer close(p.ended)
 	for {
 		var f raft.AppendFuture
 		select {
@@ -59,13 +68,16 @@ func (p *pipeline) forwardResponses() {
 		case <-p.closed:
 			return
 		}
-		if p.failed.Load() {
+		isNotice := f.Response() == &p.notice.response
+		if p.failed.Load() || isNotice {
+			p.notice.answered()
 			continue
 		}
 		p.observe(f)
 		if !f.Response().Success {
 			p.failed.Store(true)
 		}
+		p.notice.answered()
 		select {
 		case p.responses <- f:
 		case <-p.closed:
@@ -76,26 +88,34 @@ func (p *pipeline) forwardResponses() {
 
 // AppendEntries sends a request. It fails once any response has been unsuccessful.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	if p.failed.Load() {
-		return nil, raft.ErrPipelineShutdown
-	}
-	if err := p.prepare(args); err != nil {
-		return nil, err
-	}
-	future, err := p.AppendPipeline.AppendEntries(args, resp)
+	p.sending <- struct{}{}
+	future, err := p.send(args, resp)
+	<-p.sending
 	if err == nil {
 		p.wait(args)
 	}
 	return future, err
 }
 
+func (p *pipeline) send(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if p.failed.Load() {
+		return nil, raft.ErrPipelineShutdown
+	}
+	if err := p.prepare(args); err != nil {
+		return nil, err
+	}
+	p.notice.sending(args)
+	return p.AppendPipeline.AppendEntries(args, resp)
+}
+
 // Consumer returns the channel of responses.
 func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
-// Close ends the pipeline and waits for its goroutine.
+// Close ends the pipeline and waits for its goroutines.
 func (p *pipeline) Close() error {
 	err := p.AppendPipeline.Close()
 	close(p.closed)
-	<-p.ended
+	p.work.Wait()
+	p.forget()
 	return err
 }

@@ -94,6 +94,7 @@ type Transport struct {
 	terms        termHistory
 	large        largeEntries
 	pacing       pacing
+	notices      commitNotices
 
 	mu       sync.Mutex // guards contacts and sending
 	contacts map[raft.ServerID]contact
