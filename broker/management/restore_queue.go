@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -164,7 +165,9 @@ func (r *queueRestore) next() (p broker.Publication, due time.Time, err error) {
 	if err != nil {
 		return p, due, err
 	}
-	properties := amqp091.PropertyBytes(m.Properties)
+	stored := fsm.Message{RoutingKey: string(m.RoutingKey), Properties: m.Properties, Body: m.Body}
+	convert.Expand(&stored, r.name)
+	properties := amqp091.PropertyBytes(stored.Properties)
 	if len(properties) > 0 {
 		if err := properties.Check(); err != nil {
 			return p, due, err
@@ -173,6 +176,6 @@ func (r *queueRestore) next() (p broker.Publication, due time.Time, err error) {
 	if properties.Has(amqp091.PropertyExpiration) {
 		properties = properties.AppendWith(nil, amqp091.PropertyExpiration, nil)
 	}
-	return broker.Publication{Exchange: string(m.Exchange), RoutingKey: string(m.RoutingKey),
-		Properties: properties, Body: m.Body}, m.Due, nil
+	return broker.Publication{Exchange: string(m.Exchange), RoutingKey: stored.RoutingKey,
+		Properties: properties, Body: stored.Body}, m.Due, nil
 }

@@ -181,8 +181,13 @@ func (f *Filter) matchesValue(properties amqp091.PropertyBytes) bool {
 	if len(f.Values) == 0 {
 		return true
 	}
-	v, _ := properties.Headers().Lookup(filterHeader)
-	text, ok := textOf(v)
+	text, ok := fsm.OpaqueFilter(properties)
+	if ok {
+		ok = len(text) > 0
+	} else {
+		v, _ := properties.Headers().Lookup(filterHeader)
+		text, ok = textOf(v)
+	}
 	if !ok {
 		return f.MatchUnfiltered
 	}

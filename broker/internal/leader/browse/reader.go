@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/broker/internal/format/failure"
 	"github.com/warrenmq/warren/broker/internal/internode/repair"
 	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
@@ -65,6 +66,9 @@ type Batch struct {
 func (r *Reader) readKept(ctx context.Context, q fsm.QueueInfo, from, upto uint64, count int) (Batch, error) {
 	for tried := false; ; tried = true {
 		kept, next, cause := r.Machine.ReadKept(q.Number, from, upto, count, dispatch.ReadAheadBytes)
+		for i := range kept {
+			convert.Expand(&kept[i].Message, q.Name)
+		}
 		switch corrupt := dispatch.Unrepairable(r.Repairer.Unrepairable).Skippable(cause); {
 		case cause == nil:
 			return Batch{Kept: kept, Next: next}, nil

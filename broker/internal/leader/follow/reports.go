@@ -3,6 +3,7 @@ package follow
 import (
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -47,6 +48,7 @@ func (h *Hub) applied(number uint64, steps []fsm.MessageStep) {
 			s.client = b.clients[s.Command]
 		}
 		if s.Message != nil {
+			convert.Expand(s.Message, s.Place.Name)
 			s.bodyBytes, s.label = len(s.Message.Body), h.labelOf(s.Outcomes)
 		}
 		h.add(&s)

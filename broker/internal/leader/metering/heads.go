@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/broker/internal/leader/redrive"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/fsm"
@@ -77,6 +78,7 @@ func (h *Heads) lookup(key headKey, sequence uint64) headInfo {
 		if err != nil || len(head) == 0 {
 			return headInfo{}
 		}
+		convert.Expand(&head[0], "")
 		t = headInfo{sequence: head[0].Sequence}
 		if death, ok := redrive.FirstDeath(head[0].Properties); ok {
 			t.origin = death.Queue
