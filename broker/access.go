@@ -73,6 +73,9 @@ func (s *Session) refreshAccess(deadline time.Time) bool {
 		deadline = time.Time{} // no pattern runs
 	}
 	defer s.endIfLost()
+	if staying && s.readsLocally() { // only its node knows its publishers
+		s.attachment.event(&link.Event{Kind: link.AccessChanged})
+	}
 	return s.revokeUnreadable(staying, deadline)
 }
 

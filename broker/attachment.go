@@ -221,6 +221,8 @@ func (k *memberLink) Notify(lane uint64, n *link.Notice) {
 		for _, d := range n.Discards {
 			ReportDiscard(s, d.Event, d.Reason, d.Address...)
 		}
+	case n.Progress != nil && ch != nil:
+		ch.noteProgress(n.Kind, n.Progress)
 	case n.Kind == link.Withheld && n.Outcome != nil:
 		k.leadership.tracing.Explain(s.traced, n.Number, n.Tags, n.Outcome.Message)
 	}

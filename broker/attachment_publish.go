@@ -26,6 +26,10 @@ func (k *memberLink) Publish(lane uint64, p *link.Publishes) {
 		return
 	}
 	defer a.handling.Unlock()
+	if len(p.List) > 0 && p.List[0].Append != nil {
+		a.appendToStreams(p)
+		return
+	}
 	s, ch := a.session, a.channels.Get(p.Channel)
 	unconfirmed := ch != nil && !ch.confirms()
 	scratch := submissionPool.Get().(*[]proposer.Submission)
@@ -115,8 +119,7 @@ func (a *attachment) permit(ch *attachedChannel, op uint64, m *link.Publication)
 	if ch != nil {
 		ch.refused = op
 	}
-	e := AsError(err)
-	return link.Outcome{Code: e.Code, Message: e.Message}
+	return outcomeOf(err)
 }
 
 // checkPublish repeats the checks that the holder's front end made with its cache.

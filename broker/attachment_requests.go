@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
+	"github.com/warrenmq/warren/broker/internal/leader/dispatch"
 	"github.com/warrenmq/warren/broker/internal/leader/largebody"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
@@ -208,6 +209,9 @@ func (a *attachment) runOnce(ctx context.Context, ch *attachedChannel, r *link.R
 		q, _ := s.machine.QueueByNumber(r.Number)
 		return queueAnswer(s.queueState(q.Name, r.Number, r.Count), nil)
 	case kind == link.DeleteQueue:
+		if r.Number != 0 {
+			ctx = dispatch.WithTarget(ctx, r.Number)
+		}
 		answer.Count, err = s.DeleteQueue(ctx, r.Name, r.IfUnused, r.IfEmpty)
 	case kind == link.Purge:
 		answer.Count, err = s.Purge(ctx, r.Name)
@@ -219,6 +223,12 @@ func (a *attachment) runOnce(ctx context.Context, ch *attachedChannel, r *link.R
 		answer.Parts, answer.Count, err = s.changeSubscriptions(ctx, *r.MQTT.Change)
 	case r.MQTT != nil && s.mqttID != "":
 		answer.MQTT, err = s.runMQTT(ctx, r.MQTT)
+	case kind == link.QueryStreams && r.Query != nil:
+		answer.Streams, err = s.queryStreams(ctx, r.Query)
+	case kind == link.QueryPartitions && r.Query != nil:
+		answer.SuperStream, err = s.queryPartitions(ctx, r.Name, r.Query)
+	case kind == link.StoreOffsets:
+		answer.Parts, err = s.storeOffsets(ctx, r.Offsets)
 	case ch == nil:
 		err = errorf(fsm.CommandInvalid, "CHANNEL_ERROR - channel %d is closed", r.Channel)
 	case kind == link.Get:

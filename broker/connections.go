@@ -285,11 +285,11 @@ func (b *Broker) Consumers() ([]ConsumerRow, error) {
 func (c *consumer) row() ConsumerRow {
 	ch, s := c.channel, c.channel.session
 	active := c.Dispatcher.IsActive(&c.Consumer) // takes the dispatcher's lock, which precedes the channel's
-	stream := c.streamProgress()
+	stream, reader := c.streamProgress(), c.StreamReader()
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
 	return ConsumerRow{Queue: c.Dispatcher.Queue().Name, Tag: c.tag, Session: s.Name(), Vhost: s.Vhost.Name,
 		Client: s.Client, Channel: ch.ID, AutoAck: c.AutoAck, Exclusive: c.Exclusive, Active: active,
 		Priority: c.Priority, Prefetch: c.Prefetch, Unacked: c.Unacked(), Timeout: c.timeout, Arguments: c.arguments,
-		SingleActive: c.Dispatcher.SingleActive() || stream != nil && stream.Cursor != "", Stream: stream}
+		SingleActive: c.Dispatcher.SingleActive() || reader != nil && reader.Cursor()+reader.Group() != "", Stream: stream}
 }

@@ -204,7 +204,9 @@ func (ch *Channel) consume(ctx context.Context, want Consumer, id uint64, starte
 		ch.session.countObject(c.object, -1)
 		return err
 	}
-	if d.IsStream() {
+	if ch.session.readsLocally() {
+		err = ch.session.joinRemote(ctx, c, want.Arguments, func() { started(c) })
+	} else if d.IsStream() {
 		err = d.JoinStream(ctx, &c.Consumer, options, ch.session.submissions, func() { started(c) })
 	} else {
 		err = ch.session.join(ctx, c, func() { started(c) })
@@ -251,7 +253,7 @@ func (ch *Channel) newConsumer(d *dispatch.Dispatcher, want Consumer, id uint64)
 			c.Skipped = func(next uint64) { a.event(&link.Event{Kind: link.Skipped, Channel: ch.ID, Number: id, Next: next}) }
 		}
 	}
-	if a := ch.session.attachment; a != nil && d.SingleActive() && ch.linkCredit.Load() {
+	if a := ch.session.attachment; a != nil && (d.SingleActive() && ch.linkCredit.Load() || ch.session.readsLocally()) {
 		c.Activity = func(on bool) { a.event(&link.Event{Kind: link.Activity, Channel: ch.ID, Number: id, On: on}) }
 	}
 	return c

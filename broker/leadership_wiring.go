@@ -160,5 +160,6 @@ func (b *Broker) newDispatchEnv(l *leadership) *dispatch.Env {
 		Schedule:         func(queue uint64, runs []fsm.Run) int { return l.sweeper.ScheduleEarly(l.context, queue, runs) },
 		ReportCorruption: b.repairer.ReportCorruption,
 		Unrepairable:     b.repairer.Unrepairable,
+		NotifyCommit:     l.notifyCommit,
 	}
 }

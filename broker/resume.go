@@ -219,11 +219,13 @@ func consumes(s *link.SessionState) bool {
 }
 
 // holdsAnything reports whether a session has something that others could have taken or missed while
-// it was absent: a delivery, an exclusive consumer or a reply address.
+// it was absent: a delivery, an exclusive consumer, the active member of a group, or a reply address.
 func holdsAnything(s *link.SessionState) bool {
 	return slices.ContainsFunc(s.Channels, func(ch link.ChannelState) bool {
 		return len(ch.Holdings) > 0 || ch.ReplyAddress != "" ||
-			slices.ContainsFunc(ch.Consumers, func(c link.Subscription) bool { return c.Consumer.Exclusive })
+			slices.ContainsFunc(ch.Consumers, func(c link.Subscription) bool {
+				return c.Consumer.Exclusive || c.Stream != nil && c.Stream.Member.Active
+			})
 	})
 }
 

@@ -12,6 +12,9 @@ func streamState(r *dispatch.StreamReader) *link.StreamState {
 		return nil
 	}
 	s := r.State()
+	if s.Remote != nil {
+		return &link.StreamState{Member: link.GroupMember{Name: s.Remote.Group, Partition: s.Remote.Partition}}
+	}
 	return &link.StreamState{Next: s.Next, Filter: s.Filter.Values, MatchUnfiltered: s.Filter.MatchUnfiltered,
 		Expression: s.Filter.Expression, Fingerprint: s.Fingerprint, Cursor: s.Cursor, CursorNumber: s.CursorNumber}
 }
@@ -38,6 +41,11 @@ func (t *adoption) resumeConsumers(ch *Channel, state *link.ChannelState) []adop
 		c.source = t.sources[sub.Number]
 		list[i] = adoptedConsumer{consumer: c, queue: q, stamp: sub.Stamp}
 		if !q.dispatcher.IsStream() {
+			continue
+		}
+		if s := sub.Stream; s != nil && ch.session.readsLocally() {
+			q.dispatcher.ResumeRemote(&c.Consumer, dispatch.Remote{Server: ch.session.attachment.link.member.server,
+				Group: s.Member.Name, Partition: s.Member.Partition, Active: s.Member.Active}, s.Next)
 			continue
 		}
 		var reader dispatch.ReaderState

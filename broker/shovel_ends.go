@@ -2,6 +2,7 @@ package broker
 
 import (
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/broker/internal/stats/listing"
 	"github.com/warrenmq/warren/fsm"
@@ -13,6 +14,7 @@ func (s *Session) BodyReader(d Delivery) func() (body []byte, found bool, err er
 	queue, sequence := d.queue, d.Message.Sequence
 	return func() ([]byte, bool, error) {
 		m, found, err := s.machine.Get(queue, sequence)
+		convert.Expand(&m, "")
 		return m.Body, found, err
 	}
 }

@@ -38,6 +38,12 @@ func (ch *Channel) streamOptions(d *dispatch.Dispatcher, want *Consumer) (o stre
 		return errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid arg '%s' for queue '%s' in vhost '%s'%s",
 			argument, q.Name, q.Vhost, detail)
 	}
+	if ch.session.readsLocally() {
+		if !d.IsStream() {
+			err = ch.session.noStream(q.Name)
+		}
+		return o, err
+	}
 	if !d.IsStream() {
 		switch name := streamarg.Find(arguments); {
 		case name == "":
@@ -67,6 +73,13 @@ func (ch *Channel) streamOptions(d *dispatch.Dispatcher, want *Consumer) (o stre
 			"NOT_IMPLEMENTED - automatic acknowledgement not supported by stream queue '%s' in vhost '%s'", q.Name, q.Vhost)
 	}
 	return o, nil
+}
+
+// Unrepairable reports whether no other node has any of the corrupt messages, so that a reader of this
+// node's copy may continue without them. It does not block.
+func (b *Broker) Unrepairable(e *fsm.CorruptError) bool {
+	b.repairer.ReportCorruption()
+	return b.repairer.Unrepairable(e)
 }
 
 // CursorState describes a named cursor of a stream.

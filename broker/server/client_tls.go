@@ -43,7 +43,7 @@ type ClientTLS struct {
 	// MaxClientChain, unless 0, limits the certificates in a client's chain, including the trusted CA.
 	MaxClientChain int
 	// PortClientCerts overrides ClientCerts for the ports of some protocols: native, amqps, mqtts, stomps,
-	// web-mqtts, web-stomps, https or metrics-tls. The last two include the ports that detect TLS.
+	// streams, web-mqtts, web-stomps, https or metrics-tls. The last two include the ports that detect TLS.
 	PortClientCerts map[string]ClientCerts
 }
 
@@ -71,7 +71,7 @@ var clientAuth = map[ClientCerts]tls.ClientAuthType{ClientCertsNone: tls.NoClien
 	ClientCertsOptional: tls.VerifyClientCertIfGiven, ClientCertsRequired: tls.RequireAndVerifyClientCert}
 
 // tlsProtocols lists the keys of ClientTLS.PortClientCerts.
-var tlsProtocols = []string{"native", "amqps", "mqtts", "stomps", "web-mqtts", "web-stomps", "https", "metrics-tls"}
+var tlsProtocols = []string{"native", "amqps", "mqtts", "stomps", "streams", "web-mqtts", "web-stomps", "https", "metrics-tls"}
 
 // CertificateName selects the part of a client certificate that is the user name.
 type CertificateName string

@@ -30,7 +30,7 @@ var (
 	errNotListening = errors.New("this node has not opened its ports yet")
 )
 
-// messagingGate says whether the ports for AMQP, MQTT and STOMP listen.
+// messagingGate says whether the ports for AMQP, MQTT, STOMP and streams listen.
 type messagingGate struct {
 	mu sync.Mutex // held while the ports open or close, and while the fields below change
 
@@ -102,7 +102,7 @@ func (s *Server) listenWhenReady(ctx context.Context) {
 	g.awaitsReady.Store(false)
 }
 
-// Drain hands over leadership, and closes the ports for AMQP, MQTT and STOMP and their connections.
+// Drain hands over leadership, and closes the ports for AMQP, MQTT, STOMP and streams, and their connections.
 // Native clients move to the other nodes. The node keeps voting. The ports are closed even if Drain
 // returns an error, until Revive is called.
 func (s *Server) Drain(ctx context.Context) error {
@@ -121,6 +121,7 @@ func (s *Server) Drain(ctx context.Context) error {
 	s.amqp.amqp10.Interrupt()
 	s.mqtt.Interrupt()
 	s.stomp.Interrupt()
+	s.stream.Interrupt()
 	deadline := time.Now().Add(drainGrace)
 	for _, l := range s.ports.messagingListeners() {
 		for l.Connections() > 0 && ctx.Err() == nil && time.Now().Before(deadline) {

@@ -15,9 +15,9 @@ import (
 
 // Listener is a further address on which the node serves one of its protocols.
 type Listener struct {
-	// Protocol is amqp, mqtt, stomp, http or metrics; or, for only TLS, amqps, mqtts, stomps, https or
-	// metrics-tls. With the prefix web-, a port for MQTT or STOMP admits the pages of all origins, unless
-	// Config.WebSocketOrigins lists some.
+	// Protocol is amqp, mqtt, stomp, stream, http or metrics; or, for only TLS, amqps, mqtts, stomps,
+	// streams, https or metrics-tls. With the prefix web-, a port for MQTT or STOMP admits the pages of
+	// all origins, unless Config.WebSocketOrigins lists some.
 	Protocol string
 	Addr     string
 }
@@ -27,7 +27,7 @@ var listenerProtocols = map[string]struct {
 	onlyTLS bool
 }{
 	"amqp": {amqpPort, false}, "amqps": {amqpsPort, true}, "mqtt": {mqttPort, false}, "mqtts": {mqttsPort, true},
-	"stomp": {stompPort, false}, "stomps": {stompsPort, true},
+	"stomp": {stompPort, false}, "stomps": {stompsPort, true}, "stream": {streamPort, false}, "streams": {streamsPort, true},
 	"web-mqtt": {mqttPort, false}, "web-mqtts": {mqttsPort, true}, "web-stomp": {stompPort, false}, "web-stomps": {stompsPort, true},
 	"http": {httpPort, false}, "https": {httpPort, true}, "metrics": {metricsPort, false}, "metrics-tls": {metricsPort, true},
 }

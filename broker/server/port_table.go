@@ -23,6 +23,8 @@ const (
 	mqttPort
 	stompsPort
 	stompPort
+	streamsPort
+	streamPort
 	httpPort
 	metricsPort
 	portCount
@@ -117,6 +119,21 @@ var portTable = [portCount]portSpec{
 		announced: func(a cluster.Addresses) string { return a.AMQP },
 		serve:     func(s *Server, l *listener.Listener) { s.stomp.Serve(l) },
 		close:     func(s *Server, ctx context.Context) { s.stomp.Close(ctx) },
+	},
+	streamsPort: {
+		name: "streams", messaging: true, secureAs: nodeinfo.Streams, hostOnly: true,
+		tlsRemedy: "connect with rabbitmq-stream+tls://", refusePlain: refusal.Stream,
+		address:   func(c *Config) string { return c.Stream.TLSAddr },
+		announced: func(a cluster.Addresses) string { return a.AMQP },
+		serve:     func(s *Server, l *listener.Listener) { s.stream.Serve(l, nil) },
+	},
+	streamPort: {
+		name: "stream", messaging: true, plainAs: nodeinfo.Stream, securePort: streamsPort, title: "the stream protocol", hostOnly: true,
+		notTLS: refusal.StreamClose("this port does not use TLS"), refusePlain: refusal.Stream,
+		address:   func(c *Config) string { return c.Stream.Addr },
+		announced: func(a cluster.Addresses) string { return a.AMQP },
+		serve:     func(s *Server, l *listener.Listener) { s.stream.Serve(l, nil) },
+		close:     func(s *Server, ctx context.Context) { s.stream.Close(ctx) },
 	},
 	httpPort: {
 		name: "http", plainAs: nodeinfo.HTTP, secureAs: nodeinfo.HTTPS, anonymousAs: "the HTTP port's /v1 routes",

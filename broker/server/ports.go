@@ -48,6 +48,9 @@ func (s *Server) openPorts() error {
 	if store == nil && s.config.MQTT.TLSAddr != "" {
 		return errors.New("--mqtts-addr: needs TLS for clients, which is off; see --tls-cert and --client-tls")
 	}
+	if store == nil && s.config.Stream.TLSAddr != "" {
+		return errors.New("--streams-addr: needs TLS for clients, which is off; see --tls-cert and --client-tls")
+	}
 	if store == nil && s.config.STOMP.TLSAddr != "" {
 		return errors.New("--stomps-addr: needs TLS for clients, which is off; see --tls-cert and --client-tls")
 	}

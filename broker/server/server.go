@@ -23,7 +23,9 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth/oauth"
 	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 	"github.com/warrenmq/warren/broker/internal/frontend/holder"
+	"github.com/warrenmq/warren/broker/internal/frontend/replica"
 	"github.com/warrenmq/warren/broker/internal/frontend/stomp"
+	"github.com/warrenmq/warren/broker/internal/frontend/stream"
 	"github.com/warrenmq/warren/broker/internal/internode/members"
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
@@ -51,8 +53,8 @@ type Config struct {
 	Listeners []Listener
 	// StrictIPv4 makes a port for clients on 0.0.0.0 accept only IPv4, instead of IPv6 too.
 	StrictIPv4 bool
-	// ListenWhenReady keeps the ports for AMQP, MQTT and STOMP closed until the node is first ready, for
-	// probes that only connect.
+	// ListenWhenReady keeps the ports for AMQP, MQTT, STOMP and streams closed until the node is first
+	// ready, for probes that only connect.
 	ListenWhenReady bool
 	// MaxAMQPConnections limits the sockets of each AMQP port. Zero means no such limit.
 	MaxAMQPConnections int
@@ -73,6 +75,7 @@ type Config struct {
 
 	MQTT        MQTT        // the ports for MQTT clients
 	STOMP       STOMP       // the ports for STOMP clients
+	Stream      Stream      // the ports for clients of the stream protocol
 	Definitions Definitions // what to import at startup
 	Metrics     Metrics     // the port and the limits of the Prometheus metrics
 	OTLP        OTLP        // the export of OpenTelemetry spans
@@ -118,8 +121,10 @@ type Server struct {
 	amqp       *amqpFront
 	mqtt       *mqtt.Server
 	stomp      *stomp.Server
-	holder     *holder.Holder // keeps the sessions of AMQP, MQTT and STOMP clients across leader changes
-	relay      *relay.Server  // passes clients to the AMQP server, or relays them to the leader
+	stream     *stream.Server
+	streams    *replica.Streams // reads this node's copies for the clients of stream
+	holder     *holder.Holder   // keeps the sessions of all but native clients across leader changes
+	relay      *relay.Server    // passes clients to the AMQP server, or relays them to the leader
 	shovels    *shovels
 	web        *http.Server
 	routes     http.Handler // of web, before it is adapted to the HTTP port
@@ -249,8 +254,8 @@ func (s *Server) open() (err error) {
 		return err
 	}
 	logins := shareOpenLogins(&c.Broker)
-	s.broker = broker.New(c.Broker)
-	s.machine = fsm.New(fsm.Options{Observer: s.broker, OnFatal: s.stateFailed, Files: c.Cluster.Files,
+	s.broker, s.streams = broker.New(c.Broker), replica.New()
+	s.machine = fsm.New(fsm.Options{Observer: observer{s.streams, s.broker}, OnFatal: s.stateFailed, Files: c.Cluster.Files,
 		Dir: filepath.Join(c.Cluster.DataDir, "messages"), BodyMemory: c.Memory.Bodies, Memory: c.Memory.Stored, CollectRecords: c.CollectRecords, Room: s.disk.compactionBudget, Free: s.disk.free,
 		IndexMemoryMessages: c.IndexMemoryMessages, End: s.exitNow, SnapshotIsUrgent: s.snapshotIsUrgent})
 	c.Cluster.FSM, c.Cluster.Unreadable = s.machine.FSM(), fsm.Unreadable
@@ -281,7 +286,7 @@ func (s *Server) open() (err error) {
 	bodies := newSpool(&c, "transfer-spool")
 	s.amqp = newAMQPFront(s.broker, s.holder, s.machine, &c, bodies, s.node.Self().NodeID)
 	s.relay = relay.NewServer(s.broker, s.node, s.amqp, c.Logger)
-	s.mqtt, s.stomp = s.newMQTT(), s.newSTOMP(bodies)
+	s.mqtt, s.stomp, s.stream = s.newMQTT(), s.newSTOMP(bodies), s.newStream(&c)
 	s.shovels = newShovels(s.broker, &c, s.unwritten)
 	s.timeline = timeline.New(s.node.Self().NodeID, c.Cluster.Version)
 	s.web, s.management = s.newWeb()
@@ -321,6 +326,7 @@ func (s *Server) Run(ctx context.Context) error {
 	work.Go(func() { s.runBroker(serving) })
 	holding, stopHolder := context.WithCancel(serving)
 	work.Go(func() { s.holder.Run(holding) })
+	work.Go(func() { s.streams.Run(serving) })
 	s.shovels.start()
 	work.Go(func() { s.watchExposure(serving) })
 	work.Go(func() { s.watchDrops(serving) })

@@ -36,6 +36,8 @@ type Conn struct {
 	// MayIdle allows a read to return [ErrIdle]. The reader sets it while it waits for a frame, if
 	// it runs in [Conn.RunReader] and can repeat that wait.
 	MayIdle bool
+	// AfterDrained, if set before Open, is called by [Conn.Drained].
+	AfterDrained func()
 	// Protocol starts as Options.Protocol. The reader may set another version before Login.
 	Protocol protocols.Protocol
 
@@ -208,6 +210,9 @@ func (c *Conn) Drained() {
 	c.mu.Unlock()
 	if m != nil {
 		m.Drained()
+	}
+	if m != nil && c.AfterDrained != nil {
+		c.AfterDrained()
 	}
 }
 

@@ -128,7 +128,7 @@ func (s *serve) open(std Streams, log *slog.Logger, change func(*server.Config))
 	optional := ""
 	for _, port := range []struct{ name, address string }{
 		{"amqps", node.AMQPSAddr()}, {"mqtt", node.MQTTAddr()}, {"mqtts", node.MQTTSAddr()},
-		{"stomp", node.STOMPAddr()}, {"stomps", node.STOMPSAddr()}} {
+		{"stomp", node.STOMPAddr()}, {"stomps", node.STOMPSAddr()}, {"stream", node.StreamAddr()}, {"streams", node.StreamsAddr()}} {
 		if port.address != "" {
 			optional += "; " + port.name + " " + port.address
 		}

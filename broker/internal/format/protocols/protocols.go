@@ -23,6 +23,7 @@ const (
 	STOMP10
 	STOMP11
 	STOMP12
+	Stream // RabbitMQ's binary protocol for streams
 
 	Count // the number of protocols
 )
@@ -44,6 +45,7 @@ var table = [Count]struct {
 	onlyForwards            bool
 	administers             bool
 	closesOnRenewalError    bool
+	readsLocally            bool
 }{
 	AMQP091: {name: "AMQP 0-9-1", label: "amqp091", eventName: "{0,9,1}", closesOnRenewalError: true},
 	Native: {name: "native", label: "native", auditsDeletions: true, refusesIgnoredArguments: true, logsInBeforeReplay: true, retriesSlowLogins: true,
@@ -57,6 +59,7 @@ var table = [Count]struct {
 	STOMP10: {name: "STOMP 1.0", label: "stomp", eventName: `{'STOMP',"1.0"}`, namesFullQueues: true},
 	STOMP11: {name: "STOMP 1.1", label: "stomp", eventName: `{'STOMP',"1.1"}`, namesFullQueues: true},
 	STOMP12: {name: "STOMP 1.2", label: "stomp", eventName: `{'STOMP',"1.2"}`, namesFullQueues: true},
+	Stream:  {name: "stream", label: "stream", auditsDeletions: true, alwaysConfirms: true, readsLocally: true},
 }
 
 // Named returns the protocol with the given Name, or Unknown.
@@ -146,3 +149,7 @@ func (p Protocol) Administers() bool { return table[p].administers }
 
 // ClosesOnRenewalError reports whether the protocol can refuse a new token only by closing the connection.
 func (p Protocol) ClosesOnRenewalError() bool { return table[p].closesOnRenewalError }
+
+// ReadsLocally reports whether p's consumers read their own node's files, and get no deliveries from the
+// leader.
+func (p Protocol) ReadsLocally() bool { return table[p].readsLocally }

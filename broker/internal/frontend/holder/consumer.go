@@ -63,7 +63,8 @@ func (c *consumer) state() link.Subscription {
 }
 
 // ActivityWatcher is a receiver that learns whether a consumer with link credit is the single active
-// one of its queue. A new leader repeats the current state.
+// one of its queue. A new leader repeats the current state. The member of a stream's group only learns
+// when to start reading, and when to stop and call ReleaseGroup.
 type ActivityWatcher interface {
 	Activity(channel uint32, consumerTag string, active bool)
 }
@@ -72,6 +73,9 @@ type ActivityWatcher interface {
 func (ch *Channel) reportActivity(e *link.Event) {
 	w, ok := ch.session.receiver.(ActivityWatcher)
 	if c := ch.consumers.Get(e.Number); ok && c != nil && !ch.closed {
+		if e.On && c.readsStream() { // until ReleaseGroup
+			c.Stream.Member.Active = true
+		}
 		w.Activity(ch.number, c.Consumer.Tag, e.On)
 	}
 }

@@ -19,6 +19,9 @@ const (
 // publicationSize returns the approximate memory use of a publish, in bytes.
 func publicationSize(p *link.Publication) int {
 	const overhead = 48
+	if c := p.Append; c != nil {
+		return len(c.Entries) + overhead*int(c.Messages)
+	}
 	return overhead + len(p.Exchange) + len(p.RoutingKey) + len(p.Properties) + len(p.Body)
 }
 
@@ -144,8 +147,9 @@ func (s *Session) completePublish(number uint64, o link.Outcome) {
 		}
 	}
 	s.holder.inFlight.Add(-int64(size))
+	failsChannel := op.publication.Append == nil
 	op.answered, op.publication = true, link.Publication{}
-	if o.Code != fsm.OK && o.Code < broker.NotLeader && (op.channel.refused == 0 || number < op.channel.refused) {
+	if failsChannel && o.Code != fsm.OK && o.Code < broker.NotLeader && (op.channel.refused == 0 || number < op.channel.refused) {
 		op.channel.refused = number
 	}
 	op.done.Complete(op.token, fsm.Result{Code: o.Code, Message: o.Message, Routed: o.Routed})

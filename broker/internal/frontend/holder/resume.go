@@ -62,6 +62,7 @@ func (h *Holder) continueOn(u *uplink) {
 		}
 		if s.ready, s.paused = !s.over, s.paused+pause; s.ready && s.isOpen() {
 			resumed++
+			s.reportAccessChange()
 		}
 		s.mu.Unlock()
 		s.flush()
@@ -91,8 +92,8 @@ func (s *Session) moveTo(u *uplink) {
 		}
 	}
 	for number := s.log.head; number < s.log.tail(); number++ {
-		if op := s.log.at(number); op.kind == noticeOp && op.notice.Tags != nil {
-			// The tags are those of the previous link, and the report will say the same.
+		if op := s.log.at(number); op.kind == noticeOp && (op.notice.Tags != nil || op.notice.Kind == link.ReleaseGroup) {
+			// The notice refers to the previous link, and the report will say the same.
 			op.notice = &link.Notice{Op: number, Kind: op.notice.Kind}
 		}
 	}

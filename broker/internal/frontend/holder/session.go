@@ -263,6 +263,8 @@ func (s *Session) handleEvent(e *link.Event) {
 			s.decisions = new(webservice.Decisions)
 		}
 		s.decisions.Apply(e.Decisions)
+	case e.Kind == link.AccessChanged:
+		s.reportAccessChange()
 	case e.Kind == link.Gate:
 		s.gate.set(e.On)
 	case e.Kind == link.LimitApplied && s.limits != nil:

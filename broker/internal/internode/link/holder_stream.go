@@ -19,6 +19,10 @@ type remoteLeader struct{ stream *stream.Stream }
 
 func (l remoteLeader) Publish(lane uint64, p *Publishes) {
 	last := len(p.List) - 1
+	if c := p.List[last].Append; c != nil {
+		l.stream.Send(lane, func(b []byte) []byte { return appendAppends(b, p) }, c.Entries)
+		return
+	}
 	l.stream.Send(lane, func(b []byte) []byte {
 		b = appendUints(append(b, typePublish), p.First, uint64(p.Channel))
 		for i := range p.List {

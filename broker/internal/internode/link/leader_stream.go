@@ -68,7 +68,7 @@ func (d *leaderDecoder) Receive(lane uint64, message []byte) error {
 		return errMalformed
 	}
 	switch b := message[1:]; message[0] {
-	case typePublish:
+	case typePublish, typeAppend:
 		if len(message) <= stream.LargeMessage { // the messages outlive this call
 			message = append(bodypool.Get(len(message)), message...)
 		}
@@ -104,6 +104,9 @@ func (d *leaderDecoder) publish(lane uint64, message []byte) error {
 		defer func() { p.buffer = nil }()
 	}
 	p.First, p.Channel, p.List = r.uint(), uint32(r.uint()), p.List[:0]
+	for message[0] == typeAppend && len(r.b) > 0 {
+		p.List = append(p.List, d.streamAppend(&r))
+	}
 	for len(r.b) > 0 {
 		p.List = append(p.List, Publication{Upload: r.uint(), Offset: r.uint(), Total: r.uint(),
 			Exchange: d.names.String(r.bytes()), RoutingKey: d.names.String(r.bytes()),

@@ -75,6 +75,9 @@ type Publication struct {
 	Exchange, RoutingKey  string
 	Properties, Body      []byte
 	Upload, Offset, Total uint64
+	// Append, unless nil, takes the place of the message, and RoutingKey names its stream. A session has
+	// either only appends or none.
+	Append *fsm.AppendToStream `msgpack:"-"`
 }
 
 // Publishes holds consecutive operations of one channel, from number First on.

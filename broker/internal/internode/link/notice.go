@@ -26,6 +26,8 @@ const (
 	Count                              // Channel, Counts; on lane 0 for a closed session, with Number (its vhost) and Protocol
 	SetLimit                           // Channel, Limit; it has no Op, and the leader does not retain it
 	Withheld                           // Number (a queue), Tags (sequences), Outcome (why); only for traces, and older releases ignore it
+	Progressed                         // Channel, Progress
+	ReleaseGroup                       // Channel, Progress (only its consumer); valid only on the link that was current at the time
 )
 
 // IsAwaited reports whether Holder.Applied answers the notice. A client can repeat those at will, so
@@ -46,6 +48,7 @@ type Notice struct {
 	Settings *Settings
 	Counts   *Counts
 	Limit    *Limit
+	Progress *ReadProgress
 	Discards []Discard       // with Count; older releases neither send nor read them
 	Waits    []time.Duration // with Count, by waits.Reason; older releases neither send nor read them
 	Protocol string          // a protocols.Protocol.Name; older releases send none, and mean AMQP 0-9-1
@@ -107,6 +110,7 @@ const (
 	Forget                               // Reason (a user), on lane 0: drop its cached answers and open logins; earlier releases ignore it
 	OpenLogin                            // Login, on lane 0; earlier releases ignore it
 	Decided                              // Decisions: add them to SessionState.Decisions; earlier releases ignore it
+	AccessChanged                        // the permissions of a stream client's user have changed
 )
 
 // Event is a message that the leader sends on its own initiative.

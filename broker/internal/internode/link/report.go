@@ -78,7 +78,8 @@ type StreamState struct {
 	Fingerprint     uint64 // of the filter; it outlives Filter when the consumer is retired
 	Cursor          string
 	CursorNumber    uint64
-	Requeued        []uint64 // only in a report: a cursor's requeued messages that were not delivered again
+	Requeued        []uint64    // only in a report: a cursor's requeued messages that were not delivered again
+	Member          GroupMember `msgpack:",omitempty"`
 }
 
 // Stamp orders consumers by when they joined their queues, across leaders.

@@ -28,7 +28,7 @@ const (
 	DeclareExchange                        // Channel, Exchange
 	DeleteExchange                         // Channel, Name, IfUnused
 	DeclareQueue                           // Channel, Queue
-	DeleteQueue                            // Channel, Name, IfUnused, IfEmpty
+	DeleteQueue                            // Channel, Name, IfUnused, IfEmpty, Number (unless 0, the only one that the queue may have)
 	Purge                                  // Channel, Name
 	Bind                                   // Channel, Binding
 	Unbind                                 // Channel, Binding
@@ -43,6 +43,11 @@ const (
 	// From fsm.LevelMQTT:
 	ChangeMQTT    // MQTT, with a command that can be repeated
 	SubscribeMQTT // MQTT
+
+	// From fsm.LevelStreamProtocol:
+	QueryStreams    // Query
+	QueryPartitions // Name, Query
+	StoreOffsets    // Offsets; answered with Parts
 )
 
 // HasReceipt reports whether the request writes a command that must not be repeated. Other requests
@@ -78,6 +83,8 @@ type Request struct {
 	Operations  []Operation
 	Annotation  *Annotation
 	MQTT        *MQTTCommand
+	Query       *StreamQuery
+	Offsets     []StoredOffset
 
 	// These fields help to select the vhost of an MQTT login. Older nodes send neither.
 	DefaultVhost string   // of the client's node
@@ -119,6 +126,8 @@ type Answer struct {
 	Details      *QueueDetails
 	MQTT         *fsm.MQTTSessionInfo
 	Bindings     [][]byte // the arguments of each
+	Streams      []StreamInfo
+	SuperStream  *SuperStream
 }
 
 // QueueDetails answers DescribeQueue, together with Answer.Count and Answer.Consumers.

@@ -25,8 +25,9 @@ const (
 	typeDeliver
 	typeAnswer
 	typeEvent
-	typeCount // a Notice of kind Count, which every active connection and channel sends periodically
-	typeLimit // a Notice of kind SetLimit, which some clients cause for every message
+	typeCount  // a Notice of kind Count, which every active connection and channel sends periodically
+	typeLimit  // a Notice of kind SetLimit, which some clients cause for every message
+	typeAppend // Publishes whose list has appends; from fsm.LevelStreamProtocol
 )
 
 var errMalformed = errors.New("malformed link message")

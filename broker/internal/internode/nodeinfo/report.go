@@ -87,6 +87,8 @@ const (
 	MQTTS      = "mqtt/ssl"
 	STOMP      = "stomp"
 	STOMPS     = "stomp/ssl"
+	Stream     = "stream"
+	Streams    = "stream/ssl"
 	Native     = "warren"
 	HTTP       = "http"
 	HTTPS      = "https"

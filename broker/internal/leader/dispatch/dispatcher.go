@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/broker/internal/limit/consumerlag"
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
+	"github.com/warrenmq/warren/broker/internal/limit/replay"
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -41,11 +42,13 @@ type Env struct {
 	// ReportCorruption is called when a queue cannot be read. It must not block.
 	ReportCorruption func()
 	Unrepairable     Unrepairable
+	// NotifyCommit makes a node apply the committed entries soon. It must not block.
+	NotifyCommit func(server string)
 
 	verified    verification
 	unacked     unackedTotals
 	keptBatches atomic.Int64 // bytes; see streamBatch.keep
-	replays     replayLimits
+	replays     replay.Limits
 	watchers    demandWatchers
 	withdrawn   atomic.Int32 // calls of WithdrawMarks that are not undone
 }

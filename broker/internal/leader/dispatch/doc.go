@@ -22,7 +22,7 @@
 //
 // The consumers of a stream read independently. Each has a StreamReader with its own position and
 // goroutine, and the Dispatcher only tracks them. A named cursor replicates a reader's position.
-// Readers that are behind share replayLimits.
+// Readers that are behind share replay.Limits.
 //
 // When connections survive a leader change, Adopt gives the new leader's Dispatcher their consumers
 // and unacknowledged deliveries. Hold keeps the queue as it is until their clients have reported

@@ -109,9 +109,7 @@ func (d *Dispatcher) startDeliveries(added ...*Consumer) {
 	}
 	d.reportActive(added...)
 	if d.stream != nil {
-		for _, c := range added {
-			d.addReader(c.Reader)
-		}
+		d.addReaders(added)
 	}
 	d.running.Store(true)
 	d.Wake()

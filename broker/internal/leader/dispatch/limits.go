@@ -1,6 +1,10 @@
 package dispatch
 
-import "time"
+import (
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/limit/replay"
+)
 
 const (
 	// ReadAheadCount and ReadAheadBytes bound one read of messages from the replicated state.
@@ -34,19 +38,9 @@ const (
 	maxKeptBatchBytes = 16 << 20  // undelivered batches of all streams' waiting consumers
 	messageBytes      = 256       // estimated memory of a message in a batch, without properties and body
 
-	// Replays; see replayLimits. A read costs its properties and bodies, plus a charge per message.
-	maxReplayReads   = 4                    // concurrent reads
-	replayBytes      = 8 << 20              // bodies in one read of each replay together
-	minReplayBytes   = 8 << 10              // least share of that
-	replayRatePerCPU = 32 << 20             // cost per second
-	deliveredCost    = 1024                 // charge for a message that is delivered
-	skippedCost      = 128                  // charge for a message that a filter skips
-	pacedCount       = 64                   // messages in a read at the rate
-	pacedBytes       = 64 << 10             // bodies in such a read
-	catchUpFactor    = 2                    // exempt messages for each new one
-	maxExempt        = 16384                // exempt messages that a reader can save up
-	busyTime         = time.Second          // how long the rate applies after a publish
-	replaySlack      = 2 * time.Millisecond // lateness of a timer that the next reads make up for
+	// A replay's read costs its properties and bodies, plus a charge per message.
+	deliveredCost = 1024 // for one that is delivered
+	skippedCost   = 128  // for one that a filter skips
 
 	markHorizon    = 20 * time.Millisecond  // added to the commit latency when predicting deliveries
 	maxMarkLatency = 100 * time.Millisecond // a slower commit is a stall, and predicts nothing
@@ -62,3 +56,6 @@ const (
 	pruneInterval   = time.Second            // interval between searches for removed messages in an index
 	minRateWait     = time.Millisecond       // shortest wait for a delivery rate
 )
+
+var replaySizes = replay.Sizes{Count: ReadAheadCount, Bytes: streamBatchBytes, PacedCount: 64, PacedBytes: 64 << 10,
+	MessageBytes: messageBytes, MaxExempt: 16384}

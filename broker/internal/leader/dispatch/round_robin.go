@@ -177,7 +177,7 @@ func (t *roundRobin) all() []*Consumer {
 }
 
 // IsActive reports whether a consumer is eligible for deliveries. It is false for one that waits
-// behind a single active consumer, or behind another consumer of its cursor.
+// behind a single active consumer, or behind another consumer of its cursor or group.
 func (d *Dispatcher) IsActive(c *Consumer) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -185,6 +185,9 @@ func (d *Dispatcher) IsActive(c *Consumer) bool {
 		c.window.mu.Lock()
 		r := c.Reader
 		c.window.mu.Unlock()
+		if r != nil && r.Group() != "" {
+			return r.remote.Active
+		}
 		return r != nil && (r.cursor == nil || len(r.cursor.readers) > 0 && r.cursor.readers[0] == r)
 	}
 	if d.single && d.active == nil {

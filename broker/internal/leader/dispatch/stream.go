@@ -16,10 +16,14 @@ type stream struct {
 	grown   atomic.Pointer[chan struct{}] // closed and replaced after messages were appended
 	missed  atomic.Uint64                 // see Dispatcher.Missed
 	cursors map[string]*cursor            // those used in this leadership; guarded by the dispatcher's mu
+
+	// The consumers that their own nodes serve. Guarded by the dispatcher's mu.
+	servers map[string]int             // their number on each node
+	groups  map[string][]*StreamReader // by name, in joining order
 }
 
 func newStream() *stream {
-	s := &stream{cursors: map[string]*cursor{}}
+	s := &stream{cursors: map[string]*cursor{}, servers: map[string]int{}, groups: map[string][]*StreamReader{}}
 	s.grown.Store(new(make(chan struct{})))
 	return s
 }
@@ -44,6 +48,9 @@ func (d *Dispatcher) wakeReaders() (closed bool) {
 	defer d.mu.Unlock()
 	if d.consumers.n == 0 {
 		d.running.Store(false)
+	}
+	for server := range d.stream.servers {
+		d.env.NotifyCommit(server)
 	}
 	return d.closed
 }
@@ -80,6 +87,7 @@ type ReaderState struct {
 	Cursor       string
 	CursorNumber uint64
 	Requeued     []uint64 // requeued messages of a cursor that were not delivered again
+	Remote       *Remote  // nil unless the consumer's own node serves it
 }
 
 // ResumeReader gives a consumer of an earlier leadership its reader, before the consumer is added to
@@ -109,14 +117,24 @@ func (d *Dispatcher) ResumeReader(c *Consumer, state ReaderState, unacked []uint
 	return true
 }
 
-// addReader starts a joined consumer's reader, unless another one uses its cursor. The caller holds
-// mu.
-func (d *Dispatcher) addReader(r *StreamReader) {
-	if c := r.cursor; c != nil {
-		c.readers = append(c.readers, r)
-		c.activate()
-	} else {
-		r.start()
+// addReaders starts the readers of joined consumers, unless other ones use their cursors or are active
+// in their groups. The caller holds mu.
+func (d *Dispatcher) addReaders(consumers []*Consumer) {
+	groups := map[string]bool{}
+	for _, c := range consumers {
+		switch r := c.Reader; {
+		case r.remote != nil:
+			d.stream.addRemote(r)
+			groups[r.remote.Group] = true
+		case r.cursor != nil:
+			r.cursor.readers = append(r.cursor.readers, r)
+			r.cursor.activate()
+		default:
+			r.start()
+		}
+	}
+	for name := range groups { // only now, so that a new leader leaves an unchanged group alone
+		d.chooseMember(name)
 	}
 }
 
@@ -124,6 +142,10 @@ func (d *Dispatcher) addReader(r *StreamReader) {
 // of the reader's session. The caller holds mu.
 func (d *Dispatcher) removeReader(r *StreamReader, client *proposer.Queue) {
 	close(r.stopped)
+	if r.remote != nil {
+		d.stream.removeRemote(r)
+		d.chooseMember(r.remote.Group)
+	}
 	c := r.cursor
 	if c == nil {
 		return

@@ -4,7 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/broker/internal/format/streamarg"
+	"github.com/warrenmq/warren/broker/internal/limit/replay"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -13,7 +15,7 @@ type streamBatch struct {
 	messages []fsm.Message // those that match the filter, with their offset headers
 	end      uint64        // sequence after the last message read; 0 if none was
 	behind   uint64        // see fsm.StreamRead
-	cost     int64         // of the last read; see replayRatePerCPU
+	cost     int64         // of the last read; see replay.RatePerCPU
 	count    int           // messages to read next time
 
 	buffer *messageList // backing array of messages; nil while there is no batch
@@ -22,10 +24,10 @@ type streamBatch struct {
 }
 
 // read reads the next batch of a stream, from a sequence on.
-func (b *streamBatch) read(env *Env, stream, from uint64, plan readPlan, filter *streamarg.Filter) (fsm.StreamRead, error) {
+func (b *streamBatch) read(env *Env, stream *fsm.QueueInfo, from uint64, plan replay.Plan, filter *streamarg.Filter) (fsm.StreamRead, error) {
 	buffer, passes := messageLists.Get().(*messageList), 1+filter.Compiled.Passes
-	plan.bytes = max(plan.bytes/(1+passes/16), 1) // a costly filter must not prolong the reader's turn
-	read, err := env.Machine.ReadStream(stream, from, min(b.count, plan.count), plan.bytes, *buffer)
+	plan.Bytes = max(plan.Bytes/(1+passes/16), 1) // a costly filter must not prolong the reader's turn
+	read, err := env.Machine.ReadStream(stream.Number, from, min(b.count, plan.Count), plan.Bytes, *buffer)
 	b.end, b.behind, b.cost = 0, 0, 0
 	if corrupt := env.Unrepairable.Skippable(err); corrupt != nil {
 		b.end, b.behind, err = slices.Max(corrupt.Sequences)+1, read.Behind, nil
@@ -40,6 +42,7 @@ func (b *streamBatch) read(env *Env, stream, from uint64, plan readPlan, filter 
 	b.messages, b.behind, b.bytes = all[:0], read.Behind, 0
 	size := 0
 	for i := range all {
+		convert.Expand(&all[i], stream.Name)
 		b.bytes += int64(messageBytes + 2*len(all[i].Properties) + len(all[i].Body))
 		b.cost += int64(skippedCost + passes*len(all[i].Properties) + len(all[i].Body))
 		if filter.Matches(all[i].Properties) {

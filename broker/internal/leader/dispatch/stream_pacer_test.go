@@ -1,7 +1,6 @@
 package dispatch
 
 import (
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/broker/internal/format/streamarg"
+	"github.com/warrenmq/warren/broker/internal/limit/replay"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -30,11 +30,7 @@ func newReplayFixture(t *testing.T, files vfs.FS) replayFixture {
 		Arguments: amqptest.Table(t, amqp091.Map{"x-queue-type": "stream"})}).Queue)
 	f.d = New(f.env, queue)
 	f.env.Missed = new(atomic.Uint64)
-	f.env.replays.init()
-	if want := replayRatePerCPU * int64(runtime.GOMAXPROCS(0)); f.env.replays.rate != want {
-		t.Fatalf("the rate is %d, want %d", f.env.replays.rate, want)
-	}
-	f.env.replays.rate = pacedPerSecond * deliveredCost
+	f.env.replays.Rate = pacedPerSecond * deliveredCost
 	return replayFixture{f}
 }
 
@@ -80,7 +76,7 @@ func (f replayFixture) becomeBusy() {
 	for range 2 {
 		f.publishElsewhere()
 		_, published := f.env.Machine.StreamEnd(f.d.queue.Number)
-		f.env.replays.observe(published, time.Since(f.env.Began))
+		f.env.replays.Observe(published, time.Since(f.env.Began))
 	}
 }
 
@@ -97,7 +93,7 @@ func TestReplayIsNotPacedWithoutPublishers(t *testing.T) {
 		f := newReplayFixture(t, nil)
 		for round := range uint64(2) { // the second replay finds publishes that are not recent
 			f.publish(2000, nil)
-			time.Sleep(busyTime + time.Millisecond)
+			time.Sleep(replay.BusyTime + time.Millisecond)
 			sink := f.read("first")
 			synctest.Wait()
 			if sink.seen.Load() != 2000*(round+1) {
@@ -117,11 +113,12 @@ func TestReplaysShareTheRateWhileClientsPublish(t *testing.T) {
 		during(seconds*time.Second, f.publishElsewhere)
 		for _, sink := range sinks {
 			const share = seconds * pacedPerSecond / 2
-			if n := sink.seen.Load(); n < share-pacedCount || n > share+2*pacedCount {
+			paced := uint64(replaySizes.PacedCount)
+			if n := sink.seen.Load(); n < share-paced || n > share+2*paced {
 				t.Errorf("a replay read %d messages, want about %d", n, share)
 			}
 		}
-		time.Sleep(busyTime + time.Second/5)
+		time.Sleep(replay.BusyTime + time.Second/5)
 		synctest.Wait()
 		for _, sink := range sinks {
 			if n := sink.seen.Load(); n != length {
@@ -177,13 +174,13 @@ func TestReplaysShareConcurrentReads(t *testing.T) {
 		snapshot.Release()
 		slow.Store(true)
 		var replays []*countingSink
-		for range 5 * maxReplayReads {
+		for range 5 * replay.MaxReads {
 			replays = append(replays, f.read("first"))
 		}
 		live := f.read("next")
 		synctest.Wait()
-		if reading.Load() != maxReplayReads {
-			t.Errorf("%d reads are in progress, want %d", reading.Load(), maxReplayReads)
+		if reading.Load() != replay.MaxReads {
+			t.Errorf("%d reads are in progress, want %d", reading.Load(), replay.MaxReads)
 		}
 		f.publish(1, nil)
 		synctest.Wait()
@@ -197,27 +194,10 @@ func TestReplaysShareConcurrentReads(t *testing.T) {
 				t.Fatalf("a replay has %d of %d messages", n, length+1)
 			}
 		}
-		if n := f.env.replays.readers.Load(); n != 0 {
+		if n := f.env.replays.Readers(); n != 0 {
 			t.Errorf("%d readers still count as replays", n)
 		}
 	})
-}
-
-func TestManyReplaysEachReadLess(t *testing.T) {
-	var limits replayLimits
-	paces := make([]replayPace, replayBytes/minReplayBytes)
-	for i := range paces {
-		plan := paces[i].plan(&limits, 1, 1000, 0, 0)
-		if plan.count == 0 || plan.bytes*(i+1) > replayBytes || i == 0 && plan.bytes != streamBatchBytes {
-			t.Fatalf("replay %d has the plan %+v", i+1, plan)
-		}
-	}
-	for i := range paces {
-		paces[i].count(&limits, false)
-	}
-	if plan := paces[0].plan(&limits, 1, 1000, 0, 0); plan.bytes != streamBatchBytes || plan.count != ReadAheadCount {
-		t.Errorf("the only replay has the plan %+v", plan)
-	}
 }
 
 func TestReplaysOfOneVhostDoNotStarveAnother(t *testing.T) {

@@ -5,8 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/broker/internal/format/streamarg"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
+	"github.com/warrenmq/warren/broker/internal/limit/replay"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -22,6 +24,11 @@ type StreamReader struct {
 	stopped     chan struct{}    // closed when the consumer leaves
 	missed      atomic.Uint64    // messages that retention removed before they were read
 
+	// remote is nil unless the consumer's own node serves it. The reader then has no goroutine. The
+	// dispatcher's mu guards what changes.
+	remote       *Remote
+	remoteJoined bool
+
 	// mu guards these fields. It is not held during a disk read. While the reader runs, only its
 	// goroutine writes next.
 	mu       sync.Mutex
@@ -31,14 +38,15 @@ type StreamReader struct {
 
 	// Only the goroutine uses these fields.
 	batch   streamBatch
-	pace    replayPace
+	pace    replay.Pace
 	known   uint64        // the position that the consumer's owner has learned from deliveries or Skipped
 	savedAt time.Duration // when saveSkipped last saved the position, since Env.Began
 }
 
 func (d *Dispatcher) newReader(c *Consumer, filter streamarg.Filter) *StreamReader {
 	return &StreamReader{dispatcher: d, consumer: c, filter: filter, fingerprint: filter.Fingerprint(),
-		signal: make(chan struct{}, 1), stopped: make(chan struct{}), batch: streamBatch{count: ReadAheadCount}}
+		signal: make(chan struct{}, 1), stopped: make(chan struct{}), batch: streamBatch{count: ReadAheadCount},
+		pace: replay.Pace{Sizes: &replaySizes}}
 }
 
 // State returns the state of a reader that has not started yet.
@@ -47,7 +55,7 @@ func (r *StreamReader) State() ReaderState {
 		return ReaderState{Filter: r.filter, Fingerprint: r.fingerprint, Cursor: c.name, CursorNumber: c.number}
 	}
 	next, _ := r.Progress()
-	return ReaderState{Filter: r.filter, Next: next}
+	return ReaderState{Filter: r.filter, Next: next, Remote: r.remote}
 }
 
 // Cursor returns the name of the consumer's cursor, or "" if it has none.
@@ -97,7 +105,7 @@ func (r *StreamReader) run() {
 	d := r.dispatcher
 	defer func() { r.filter = streamarg.Filter{} }()
 	defer r.batch.drop(d.env)
-	defer r.pace.count(&d.env.replays, false)
+	defer r.pace.Count(&d.env.replays, false)
 	r.known = r.next
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -160,34 +168,34 @@ func (r *StreamReader) step() (more bool, wait readerWait, err error) {
 		return wait.messages, wait, nil // the stream may have grown since the batch was read
 	}
 	end, published := env.Machine.StreamEnd(r.dispatcher.queue.Number)
-	plan := r.pace.plan(&env.replays, r.next, end, published, time.Since(env.Began))
-	if plan.count == 0 {
-		return false, readerWait{messages: true, timeout: plan.wait}, nil
+	plan := r.pace.Plan(&env.replays, r.next, end, published, time.Since(env.Began))
+	if plan.Count == 0 {
+		return false, readerWait{messages: true, timeout: plan.Wait}, nil
 	}
 	return r.readAndDeliver(plan)
 }
 
 // readAndDeliver reads a batch and delivers as much of it as the consumer can take.
-func (r *StreamReader) readAndDeliver(plan readPlan) (more bool, wait readerWait, err error) {
-	if !plan.replay && len(r.filter.Expression) == 0 { // an expression can make a live read as costly
+func (r *StreamReader) readAndDeliver(plan replay.Plan) (more bool, wait readerWait, err error) {
+	if !plan.Replay && len(r.filter.Expression) == 0 { // an expression can make a live read as costly
 		return r.readAndDeliverNow(plan)
 	}
 	d := r.dispatcher
-	d.env.replays.inTurn(d.queue.Vhost, r.stopped, d.env.Ended, func() { more, wait, err = r.readAndDeliverNow(plan) })
+	d.env.replays.InTurn(d.queue.Vhost, r.stopped, d.env.Ended, func() { more, wait, err = r.readAndDeliverNow(plan) })
 	return more, wait, err
 }
 
-func (r *StreamReader) readAndDeliverNow(plan readPlan) (more bool, wait readerWait, err error) {
+func (r *StreamReader) readAndDeliverNow(plan replay.Plan) (more bool, wait readerWait, err error) {
 	env := r.dispatcher.env
-	read, err := r.batch.read(env, r.dispatcher.queue.Number, r.next, plan, &r.filter)
+	read, err := r.batch.read(env, &r.dispatcher.queue, r.next, plan, &r.filter)
 	if err != nil {
 		return false, wait, err
 	}
 	r.skipRemoved(read.First)
 	messages, cost := max(len(read.Messages), 1), r.batch.cost+int64(read.Oversized)
-	r.pace.record(&env.replays, r.dispatcher.queue.Vhost, plan, uint64(messages), cost, time.Since(env.Began))
+	r.pace.Record(&env.replays, r.dispatcher.queue.Vhost, plan, uint64(messages), cost, time.Since(env.Began))
 	if read.Behind == 0 {
-		r.pace.count(&env.replays, false)
+		r.pace.Count(&env.replays, false)
 	}
 	if !env.mayDeliver() { // the wait and the read can be long
 		r.batch.drop(env)
@@ -285,6 +293,7 @@ func (r *StreamReader) withMessage(from uint64, size int,
 	var m *fsm.Message
 	if len(read.Messages) > 0 && read.First <= from { // retention may have removed it meanwhile
 		m = &read.Messages[0]
+		convert.Expand(m, d.queue.Name)
 		m.Properties = streamarg.AppendWithOffset(nil, m.Properties, m.Sequence)
 	}
 	matches := m != nil && r.filter.Matches(m.Properties) // settlements must not wait for this

@@ -44,7 +44,7 @@ func fanOutOf(s *Submission, c *fsm.Cost) fanOut {
 		if c.Work > 0 {
 			return oneCopy
 		}
-	case *fsm.Move, *fsm.Schedule:
+	case *fsm.Move, *fsm.Schedule, *fsm.AppendToStream:
 		return oneCopy
 	}
 	if s.isPublish() {

@@ -24,6 +24,8 @@ type waiter struct {
 	awaited bool // see Submission.isAwaited
 	commit  bool // the command is a transaction or an fsm.PublishOrDefer
 	yields  bool // see Queue.mayYield
+
+	appended uint32 // see Submission.appended
 }
 
 // proposal tracks a log entry from when it is assembled until its results have been delivered.
@@ -224,7 +226,7 @@ func samplePublish(cut []Submission, number uint64) time.Time {
 	const golden = 0x9e3779b97f4a7c15 // 2^64/φ: its multiples are spread evenly
 	start, _ := bits.Mul64(number*golden, uint64(len(cut)))
 	for i := range cut {
-		if s := &cut[(int(start)+i)%len(cut)]; s.isPublish() {
+		if s := &cut[(int(start)+i)%len(cut)]; s.isPublish() || s.appended() > 0 {
 			return s.since
 		}
 	}

@@ -52,6 +52,8 @@ func (p *Proposer) DeliverResults() {
 			}
 			if w.publish && r.Code == fsm.OK {
 				confirmed++
+			} else if r.Code == fsm.OK {
+				confirmed += uint64(w.appended)
 			}
 		}
 		p.options.Stats.Confirms.Add(confirmed)
@@ -76,7 +78,11 @@ func (p *Proposer) charge(pr *proposal) {
 	defer charges.End()
 	for i := range min(len(pr.waiters), len(pr.applied.Results)) {
 		if w := &pr.waiters[i]; w.queue.account != nil {
-			charges.Add(w.queue.account, w.size, &pr.applied.Results[i])
+			r := &pr.applied.Results[i]
+			if w.appended > 0 { // Routed counts its messages, of which there is one copy
+				r.Routed = 1
+			}
+			charges.Add(w.queue.account, w.size, r)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func countRouted(pr *proposal) {
 			flush()
 			counter = next
 		}
-		if w.publish {
+		if w.publish || w.appended > 0 {
 			n += newCopies(r)
 		} else if w.commit { // a move has parts too
 			for j := range r.Parts {

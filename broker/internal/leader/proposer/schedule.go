@@ -251,7 +251,8 @@ func (p *Proposer) take(e *entry, q *Queue) {
 	_, deferring := s.Command.(*fsm.PublishOrDefer)
 	e.commands = append(e.commands, *s)
 	e.waiters = append(e.waiters, waiter{queue: q, done: s.Done, token: s.Token, size: s.Size,
-		publish: s.isPublish(), awaited: s.isAwaited(), commit: commit || deferring, yields: q.mayYield()})
+		publish: s.isPublish(), awaited: s.isAwaited(), commit: commit || deferring, yields: q.mayYield(),
+		appended: s.appended()})
 	e.bytes += s.Size
 	e.begun, e.closed = e.begun || !q.priority, s.Last
 	p.uncut -= s.Size

@@ -60,4 +60,12 @@ type Mergeable interface {
 	Kind() fsm.SettleKind
 }
 
+// appended returns the number of messages in an fsm.AppendToStream, and 0 for any other command.
+func (s *Submission) appended() uint32 {
+	if c, ok := s.Command.(*fsm.AppendToStream); ok {
+		return c.Messages
+	}
+	return 0
+}
+
 func (s *Submission) isPublish() bool { return s.Command == nil && s.Prepare == nil }

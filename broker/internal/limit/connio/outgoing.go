@@ -59,6 +59,10 @@ type Outgoing struct {
 	lastWrite time.Time   // when the socket was given the last chunk, or Beat was called
 }
 
+// BudgetOf returns the budget that o charges, which may be nil. It is not a method, because those of
+// Outgoing are public.
+func BudgetOf(o *Outgoing) *Budget { return o.budget }
+
 // NewOutgoing returns an empty output buffer for conn. budget and drained may be nil.
 func NewOutgoing(conn net.Conn, budget *Budget, drained func()) *Outgoing {
 	return &Outgoing{conn: conn, budget: budget, drained: drained}

@@ -72,6 +72,9 @@ func WithHTTP(c *server.Config) { c.HTTPAddr = c.Cluster.NodeID + ":15672" }
 // WithMQTT gives a node an MQTT port.
 func WithMQTT(c *server.Config) { c.MQTT.Addr = c.Cluster.NodeID + ":1883" }
 
+// WithStream gives a node a port for the stream protocol.
+func WithStream(c *server.Config) { c.Stream.Addr = c.Cluster.NodeID + ":5552" }
+
 // WithSTOMP gives a node a STOMP port.
 func WithSTOMP(c *server.Config) { c.STOMP.Addr = c.Cluster.NodeID + ":61613" }
 

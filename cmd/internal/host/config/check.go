@@ -200,6 +200,7 @@ func (s *Serve) checkAddresses(c *check) {
 	s.checkMetrics(c, usedBy)
 	s.checkMQTT(c, usedBy)
 	s.checkSTOMP(c, usedBy)
+	s.checkStream(c, usedBy)
 }
 
 // optionalAddress validates --NAME-addr if it is set, and adds it to usedBy.

@@ -64,6 +64,7 @@ func (s *Serve) Config(log *slog.Logger, version string) server.Config {
 	s.applyMQTT(&config)
 	config.STOMP = server.STOMP{Addr: s.STOMPAddr, TLSAddr: s.STOMPSAddr, MaxFrame: int(s.STOMPMaxFrameSize.Bytes),
 		BinaryWebSocket: s.STOMPWebSocketFrames == "binary"}
+	s.applyStream(&config)
 	s.applyDefaults(&config)
 	s.applyOAuth(&config)
 	config.LDAP, config.HTTPAuth = s.ldapSettings(), s.httpAuthSettings()

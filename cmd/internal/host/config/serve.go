@@ -52,6 +52,7 @@ type Serve struct {
 	AMQP        `embed:""`
 	MQTT        `embed:""`
 	STOMP       `embed:""`
+	Stream      `embed:""`
 	Defaults    `embed:""`
 	Definitions `embed:""`
 	Metrics     `embed:""`

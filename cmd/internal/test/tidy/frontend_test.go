@@ -13,6 +13,7 @@ func TestProtocolsUseOnlyTheFrontEnd(t *testing.T) {
 	exempt := []string{
 		frontend + "/holder",
 		frontend + "/guard",
+		frontend + "/replica",
 		"broker/amqp/amqptest",
 		"broker/native",         // keeps its sessions on the leader
 		"broker/relay",          // forwards bytes

@@ -1,0 +1,216 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
+	"github.com/warrenmq/warren/broker/internal/limit/replay"
+	"github.com/warrenmq/warren/fsm"
+)
+
+const (
+	// maxSilence bounds how long a reader continues after a revocation that it has not heard of, and
+	// how long two members of a group may read at once.
+	maxSilence     = 3 * time.Second
+	contactRetry   = 50 * time.Millisecond
+	errorRetry     = time.Second
+	reportInterval = time.Second
+
+	// A replay costs messageCost for each message, and 1 for each bytesPerCost.
+	messageCost  = 64
+	bytesPerCost = 8
+	// minCount is the least number of messages that a read asks for.
+	minCount = 16
+)
+
+// sizes keeps the messages of one read within one chunk of the stream protocol.
+var sizes = replay.Sizes{Count: 4096, Bytes: 120 << 10, PacedCount: 1024, PacedBytes: 120 << 10, MessageBytes: 30,
+	MaxExempt: 1 << 18}
+
+var scans = sync.Pool{New: func() any { return new(fsm.StreamScan) }}
+
+// ErrBehind ends the readers of a node that has fallen behind.
+var ErrBehind = errors.New("this node has been more than 10 s behind the leader; connect to another one")
+
+// Sink receives the messages of a Reader, on the goroutine that runs it.
+type Sink interface {
+	// Ready reports whether the sink can take a message. After it has returned false, call Reader.Wake.
+	Ready() bool
+	// Deliver handles the first of the messages, and returns how many those are, and how many of them it
+	// has sent. It may retain only a body above connio.LargeBody. last is the stream's last sequence.
+	Deliver(messages []fsm.ScannedMessage, last uint64) (handled, sent int)
+	// Progress receives the next sequence to read, and the messages that were sent or that retention has
+	// removed unread since the last call. It is called at most once a second, and at the end.
+	Progress(next, sent, missed uint64)
+	// ReadFailed reports an error, after which the reader tries again.
+	ReadFailed(err error)
+}
+
+// Reader reads one stream for one consumer. It holds no messages while it waits.
+type Reader struct {
+	streams *Streams
+	stream  uint64
+	vhost   string
+	budget  *connio.Budget
+	sink    Sink
+	wake    chan struct{} // capacity 1
+
+	// Only Run uses these fields.
+	next, reported uint64
+	sent, missed   uint64 // since the last report
+	reportedAt     time.Time
+	count          int // messages to read next
+	pace           replay.Pace
+}
+
+// NewReader returns a reader of a vhost's stream. budget covers the messages that exceed a read's size.
+func (s *Streams) NewReader(vhost string, stream uint64, budget *connio.Budget, sink Sink) *Reader {
+	return &Reader{streams: s, stream: stream, vhost: vhost, budget: budget, sink: sink, wake: make(chan struct{}, 1)}
+}
+
+// Wake makes the reader ask its sink again. It does not block, and any goroutine may call it.
+func (r *Reader) Wake() { signal(r.wake) }
+
+// wait says what a reader waits for, besides Wake.
+type wait struct {
+	messages bool
+	timeout  time.Duration // 0 for none
+}
+
+// Run reads from a sequence on. It returns nil when ctx ends, or ErrBehind. It waits while this node lacks
+// the stream or that sequence. Calls must not overlap.
+func (r *Reader) Run(ctx context.Context, from uint64) error {
+	defer r.streams.Watch(r.stream, nil)()
+	r.next, r.count, r.pace = from, sizes.Count, replay.Pace{Sizes: &sizes}
+	defer r.pace.Count(&r.streams.limits, false)
+	defer r.report()
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
+	for ctx.Err() == nil {
+		grown, behind := r.streams.signals(r.stream) // before the read, so that no append is missed
+		if isClosed(behind) {
+			return ErrBehind
+		}
+		more, w := r.step(ctx)
+		if due := r.reportIfDue(); due > 0 && (w.timeout == 0 || due < w.timeout) {
+			w.timeout = due
+		}
+		if more {
+			continue
+		}
+		if !w.messages {
+			grown = nil
+		}
+		var timeout <-chan time.Time
+		if w.timeout > 0 {
+			timer.Reset(w.timeout)
+			timeout = timer.C
+		}
+		select {
+		case <-r.wake:
+		case <-grown:
+		case <-behind:
+		case <-timeout:
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// reportIfDue returns how long a report has to wait, or 0.
+func (r *Reader) reportIfDue() time.Duration {
+	if r.next == r.reported {
+		return 0
+	}
+	if left := reportInterval - time.Since(r.reportedAt); left > 0 {
+		return left
+	}
+	r.report()
+	return 0
+}
+
+func (r *Reader) report() {
+	if r.next != r.reported {
+		r.sink.Progress(r.next, r.sent, r.missed)
+		r.reported, r.sent, r.missed, r.reportedAt = r.next, 0, 0, time.Now()
+	}
+}
+
+// step reads once. more is true if it should be called again at once.
+func (r *Reader) step(ctx context.Context) (more bool, w wait) {
+	s := r.streams
+	if !r.sink.Ready() {
+		return false, wait{}
+	}
+	if s.env.SinceServed() > maxSilence {
+		return false, wait{timeout: contactRetry}
+	}
+	end, published := s.env.Machine.StreamEnd(r.stream)
+	plan := r.pace.Plan(&s.limits, r.next, end, published, time.Since(s.began))
+	switch {
+	case plan.Count == 0:
+		return false, wait{messages: true, timeout: plan.Wait}
+	case plan.Replay:
+		s.limits.InTurn(r.vhost, ctx.Done(), nil, func() { more, w = r.read(ctx, plan) })
+		return more, w
+	}
+	return r.read(ctx, plan)
+}
+
+func (r *Reader) read(ctx context.Context, plan replay.Plan) (more bool, w wait) {
+	env, scan := &r.streams.env, scans.Get().(*fsm.StreamScan)
+	defer scans.Put(scan)
+	defer scan.Reset()
+	err := env.Machine.ScanStream(r.stream, r.next, min(r.count, plan.Count), plan.Bytes, scan)
+	if size := scan.Oversized; size > 0 {
+		if !r.budget.ReserveFor(r.stream, size) {
+			return false, wait{timeout: connio.ReserveRetry}
+		}
+		defer r.budget.Release(size)
+		err = env.Machine.ScanStream(r.stream, r.next, 1, size, scan)
+	}
+	if r.next < scan.First {
+		r.missed, r.next = r.missed+scan.First-r.next, scan.First
+	}
+	if corrupt, ok := errors.AsType[*fsm.CorruptError](err); ok && env.Unrepairable(corrupt) {
+		r.next = slices.Min(corrupt.Sequences) + 1
+		return true, w
+	}
+	switch {
+	case err != nil:
+		r.sink.ReadFailed(err)
+		return false, wait{timeout: errorRetry}
+	case ctx.Err() != nil || env.SinceServed() > maxSilence: // the turn and the read can take long
+		return true, w
+	case len(scan.Messages) == 0: // retention has removed what was planned
+		return false, wait{messages: true, timeout: contactRetry}
+	}
+	r.deliver(scan, plan)
+	return r.next < scan.Next, wait{messages: true}
+}
+
+func (r *Reader) deliver(scan *fsm.StreamScan, plan replay.Plan) {
+	handled, sent := r.sink.Deliver(scan.Messages, scan.Next-1)
+	if handled > 0 {
+		r.next, r.sent = scan.Messages[handled-1].Sequence+1, r.sent+uint64(sent)
+	}
+	// A filter can use up the credit long before the end of a read, whose rest is then read again.
+	if handled < len(scan.Messages) {
+		r.count = max(handled, minCount)
+	} else {
+		r.count = min(2*r.count, sizes.Count)
+	}
+	bytes, limits := 0, &r.streams.limits
+	for i := range scan.Messages {
+		bytes += len(scan.Messages[i].Properties) + len(scan.Messages[i].Body)
+	}
+	cost := int64(messageCost*len(scan.Messages) + bytes/bytesPerCost)
+	r.pace.Record(limits, r.vhost, plan, uint64(handled), cost, time.Since(r.streams.began))
+	if r.next >= scan.Next {
+		r.pace.Count(limits, false)
+	}
+}

@@ -1,0 +1,211 @@
+package stream
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/format/streamarg"
+	"github.com/warrenmq/warren/broker/internal/frontend"
+	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
+	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
+)
+
+const (
+	maxPartitions = 1000
+	// concurrentChanges lets the declarations of a super stream share log entries.
+	concurrentChanges = 32
+)
+
+// streamArguments converts the arguments of a Create. It ignores unknown ones, as RabbitMQ does.
+func streamArguments(properties []frame.Property) (b []byte, err error) {
+	b, err = amqp091.AppendField(nil, "x-queue-type", "stream")
+	for i := 0; i < len(properties) && err == nil; i++ {
+		switch p := properties[i]; p.Key {
+		case "max-age", "queue-leader-locator":
+			b, err = amqp091.AppendField(b, "x-"+p.Key, p.Value)
+		case "max-length-bytes", "initial-cluster-size", "stream-max-segment-size-bytes", "stream-filter-size-bytes":
+			number, invalid := strconv.ParseInt(strings.TrimSpace(p.Value), 10, 64)
+			if invalid != nil {
+				return nil, refuse(frame.PreconditionFailed, "%s must be a whole number, not %.40q", p.Key, p.Value)
+			}
+			b, err = amqp091.AppendField(b, "x-"+p.Key, number)
+		}
+	}
+	return b, err
+}
+
+func checkName(name string) error {
+	if name == "" || len(name) > fsm.MaxNameBytes || strings.HasPrefix(name, "amq.") {
+		return refuse(frame.PreconditionFailed, `the name %.40q must have 1 to %d bytes, and must not start with "amq."`, name, fsm.MaxNameBytes)
+	}
+	return nil
+}
+
+func isMissing(err error) bool {
+	r := refusalOf(err)
+	return r != nil && r.code == frame.NoStream
+}
+
+func (n *connection) declareStream(ctx context.Context, name string, arguments []byte) error {
+	_, err := n.channel.DeclareQueue(ctx, broker.Queue{Name: name, Durable: true, Arguments: arguments})
+	return err
+}
+
+func (n *connection) create(ctx context.Context, r *frame.Request) error {
+	if err := checkName(r.Name); err != nil {
+		return err
+	}
+	arguments, err := streamArguments(r.Properties)
+	if err != nil {
+		return err
+	}
+	_, err = n.query(ctx, r.Name, frontend.StreamQuery{Needs: needs(auth.Configure)})
+	exists := err == nil
+	if exists || isMissing(err) {
+		err = n.declareStream(ctx, r.Name, arguments)
+	}
+	switch {
+	case err != nil:
+		return err
+	case exists:
+		return refuse(frame.StreamExists, "the stream exists")
+	}
+	n.answer(r, frame.OK, nil)
+	return nil
+}
+
+func (n *connection) delete(ctx context.Context, r *frame.Request) error {
+	info, err := n.query(ctx, r.Name, frontend.StreamQuery{Needs: needs(auth.Configure)})
+	if err == nil {
+		err = n.channel.DeleteStream(ctx, r.Name, info.Number)
+	}
+	if err == nil {
+		n.answer(r, frame.OK, nil)
+		n.drop(r.Name)
+	}
+	return err
+}
+
+// each calls change for 0 to count-1, several at a time, until one fails.
+func each(ctx context.Context, count int, change func(ctx context.Context, i int) error) error {
+	group, failed := errgroup.WithContext(ctx)
+	group.SetLimit(concurrentChanges)
+	for i := 0; i < count && failed.Err() == nil; i++ {
+		group.Go(func() error { return change(ctx, i) })
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	return ctx.Err()
+}
+
+func checkSuperStream(r *frame.Request) error {
+	count := len(r.Names)
+	if count == 0 || count > maxPartitions || len(r.Keys) != count || len(slices.Compact(slices.Sorted(slices.Values(r.Names)))) != count {
+		return refuse(frame.PreconditionFailed, "a super stream needs 1 to %d different partitions, and a binding key for each", maxPartitions)
+	}
+	for i, name := range r.Names {
+		if err := checkName(name); err != nil {
+			return err
+		}
+		if len(r.Keys[i]) > fsm.MaxNameBytes {
+			return refuse(frame.PreconditionFailed, "a binding key is longer than %d bytes", fsm.MaxNameBytes)
+		}
+	}
+	return checkName(r.Name)
+}
+
+// createSuperStream binds the first partition last. A repetition can thus complete an interrupted
+// creation, and yet never adds partitions to a complete one, which would move keys between them.
+func (n *connection) createSuperStream(ctx context.Context, r *frame.Request) error {
+	arguments, err := streamArguments(r.Properties)
+	if err == nil {
+		err = checkSuperStream(r)
+	}
+	if err == nil {
+		err = n.checkCreation(ctx, r)
+	}
+	if err == nil {
+		err = each(ctx, len(r.Names), func(ctx context.Context, i int) error { return n.declareStream(ctx, r.Names[i], arguments) })
+	}
+	if err == nil {
+		mark, _ := amqp091.AppendField(nil, streamarg.SuperStreamArgument, true) // a bool cannot fail
+		err = n.channel.DeclareExchange(ctx, broker.Exchange{Name: r.Name, Kind: "direct", Durable: true, Arguments: mark})
+	}
+	bind := func(ctx context.Context, i int) error {
+		order, _ := amqp091.AppendField(nil, streamarg.PartitionOrderArgument, int64(i)) // nor can a number
+		return n.channel.Bind(ctx, broker.Binding{Source: r.Name, Destination: r.Names[i], Key: r.Keys[i], Arguments: order})
+	}
+	if err == nil {
+		err = each(ctx, len(r.Names)-1, func(ctx context.Context, i int) error { return bind(ctx, i+1) })
+	}
+	if err == nil {
+		err = bind(ctx, 0)
+	}
+	if err == nil {
+		n.answer(r, frame.OK, nil)
+	}
+	return err
+}
+
+// checkCreation refuses a super stream that exists, or that the user may not create, before it has parts.
+func (n *connection) checkCreation(ctx context.Context, r *frame.Request) error {
+	super, err := n.channel.QueryPartitions(ctx, r.Name, frontend.StreamQuery{Needs: needs(auth.Configure)})
+	switch {
+	case isMissing(err):
+	case err != nil:
+		return err
+	case len(super.Partitions) > 0 && super.Partitions[0].Order <= 0:
+		return refuse(frame.StreamExists, "the super stream exists")
+	case !super.Marked:
+		return refuse(frame.PreconditionFailed, "exchange %q exists, and is not a super stream", r.Name)
+	case slices.ContainsFunc(super.Partitions, func(p frontend.Partition) bool {
+		return p.Order >= int64(len(r.Names)) || r.Names[p.Order] != p.Stream
+	}):
+		return refuse(frame.PreconditionFailed, "super stream %q is incomplete, and has other partitions; delete it first", r.Name)
+	}
+	if _, err := n.channel.QueryPartitions(ctx, r.Name, frontend.StreamQuery{Needs: needs(auth.Read), Key: new("")}); err != nil && !isMissing(err) {
+		return err
+	}
+	for _, permission := range needs(auth.Configure, auth.Write) {
+		infos, err := n.queryAll(ctx, r.Names, permission)
+		for i := 0; i < len(infos) && (err == nil || isMissing(err)); i++ {
+			err = outcomeError(infos[i].Outcome)
+		}
+		if err != nil && !isMissing(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (n *connection) deleteSuperStream(ctx context.Context, r *frame.Request) error {
+	super, err := n.channel.QueryPartitions(ctx, r.Name, frontend.StreamQuery{Needs: needs(auth.Configure)})
+	if err != nil {
+		return err
+	}
+	if !super.Marked { // streams that are bound to an ordinary exchange are not its parts
+		return refuse(frame.NoStream, "exchange %q is not a super stream", r.Name)
+	}
+	err = each(ctx, len(super.Partitions), func(ctx context.Context, i int) error {
+		return n.channel.DeleteStream(ctx, super.Partitions[i].Stream, super.Partitions[i].Number)
+	})
+	if err == nil {
+		err = n.channel.DeleteExchange(ctx, r.Name, false)
+	}
+	if err != nil {
+		return err
+	}
+	n.answer(r, frame.OK, nil)
+	for _, p := range super.Partitions {
+		n.drop(p.Stream)
+	}
+	return nil
+}

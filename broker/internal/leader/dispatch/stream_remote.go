@@ -1,0 +1,106 @@
+package dispatch
+
+import (
+	"context"
+	"slices"
+)
+
+// Remote describes a consumer that its own node serves, from that node's copy of the stream. The
+// dispatcher delivers nothing to it, and only decides when it is the active member of its group.
+type Remote struct {
+	Server    string // Raft's ID of the consumer's node
+	Group     string // "" for none
+	Partition uint32 // the stream's place in its super stream; 0 without one
+	// Active says that the member may be reading: it was told to, and has not called ReleaseGroup since.
+	Active bool
+
+	displaced bool // an active member was told to stop
+}
+
+// JoinRemote is JoinStream for a consumer that its own node serves.
+func (d *Dispatcher) JoinRemote(ctx context.Context, c *Consumer, remote Remote, started func()) error {
+	d.ResumeRemote(c, remote, 0)
+	return d.Join(ctx, c, started)
+}
+
+// ResumeRemote is ResumeReader for a consumer that its own node serves.
+func (d *Dispatcher) ResumeRemote(c *Consumer, remote Remote, next uint64) {
+	r := &StreamReader{dispatcher: d, consumer: c, remote: &remote, next: next, stopped: make(chan struct{})}
+	if w := c.window; w != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+	}
+	c.Reader = r
+}
+
+// Group returns the name of the consumer's group, or "" if it has none.
+func (r *StreamReader) Group() string {
+	if r.remote == nil {
+		return ""
+	}
+	return r.remote.Group
+}
+
+// ReportProgress records the position of a remote consumer, and what it has missed since the last call.
+func (r *StreamReader) ReportProgress(next, missed uint64) {
+	r.countMissed(missed)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.next = next
+}
+
+// ReleaseGroup records that a member has stopped reading, and that its offsets are stored.
+func (r *StreamReader) ReleaseGroup() {
+	d := r.dispatcher
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if r.Group() != "" {
+		r.remote.Active, r.remote.displaced = false, false
+		d.chooseMember(r.remote.Group)
+	}
+}
+
+// addRemote and removeRemote leave the choice of the active member to their caller, who holds mu.
+func (s *stream) addRemote(r *StreamReader) {
+	r.remoteJoined = true
+	s.servers[r.remote.Server]++
+	if name := r.remote.Group; name != "" {
+		s.groups[name] = append(s.groups[name], r)
+	}
+}
+
+func (s *stream) removeRemote(r *StreamReader) {
+	if !r.remoteJoined { // it has waited for the end of a hold
+		return
+	}
+	server, name := r.remote.Server, r.remote.Group
+	s.servers[server]--
+	if s.servers[server] == 0 {
+		delete(s.servers, server)
+	}
+	s.groups[name] = slices.DeleteFunc(s.groups[name], func(x *StreamReader) bool { return x == r })
+	if len(s.groups[name]) == 0 {
+		delete(s.groups, name)
+	}
+}
+
+// chooseMember activates the member whose turn it is, once no other may be reading. Taking the members
+// by partition spreads the streams of a super stream over them. The caller holds mu.
+func (d *Dispatcher) chooseMember(group string) {
+	members := d.stream.groups[group]
+	if len(members) == 0 || d.closed {
+		return
+	}
+	chosen, free := members[int(members[0].remote.Partition)%len(members)], true
+	for _, r := range members {
+		if m := r.remote; m.Active && r != chosen && !m.displaced {
+			m.displaced = true
+			r.consumer.reportActivity(false)
+		}
+		free = free && !r.remote.Active
+	}
+	if free {
+		chosen.remote.Active = true
+		chosen.consumer.reportActivity(true)
+	}
+}
