@@ -12,6 +12,7 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/history/mqttcheck"
+	"github.com/warrenmq/warren/broker/history/streamcheck"
 	"github.com/warrenmq/warren/broker/internal/test/nativecheck"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -29,7 +30,8 @@ const (
 // amqpClients runs the clients of package amqpcheck on every node, and judges their closes.
 type amqpClients struct {
 	*amqpcheck.Workload
-	mqtt    *mqttcheck.Workload // shares the bursts; may be nil
+	mqtt    *mqttcheck.Workload   // shares the bursts; may be nil
+	stream  *streamcheck.Workload // likewise
 	cluster *Cluster
 	history *history.History
 	origin  time.Time // of the history
@@ -65,6 +67,9 @@ func startAMQP(c *Cluster, h *history.History, origin time.Time, seed uint64) *a
 	}
 	if c.mqtt {
 		a.mqtt = startMQTT(c, h, seed)
+	}
+	if c.stream {
+		a.stream = startStreamProtocol(c, h, seed)
 	}
 	a.watchStreams()
 	a.startWorkers()
@@ -108,6 +113,9 @@ func (a *amqpClients) beforeFault(ctx context.Context, native *nativecheck.Workl
 		a.Burst(burstLength)
 		if a.mqtt != nil {
 			a.mqtt.Burst(burstLength)
+		}
+		if a.stream != nil {
+			a.stream.Burst(burstLength)
 		}
 		if native != nil {
 			native.Burst(burstLength)

@@ -64,6 +64,7 @@ type Cluster struct {
 	failovers  bool
 	nativeOnly bool      // makes Run start no AMQP clients
 	mqtt       bool      // makes Run start MQTT clients beside the AMQP clients
+	stream     bool      // does the same for the stream protocol
 	traced     int       // the number of nodes on which a test runs traces: 0, 1 or Nodes
 	events     io.Writer // if not nil, receives the event log of the history of Run
 
@@ -143,6 +144,9 @@ func (c *Cluster) Start(i int) error {
 	}
 	if c.mqtt {
 		config.MQTT.Addr = m.name + mqttPort
+	}
+	if c.stream {
+		config.Stream.Addr = m.name + streamPort
 	}
 	if c.Configure != nil {
 		c.Configure(&config)

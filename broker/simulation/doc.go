@@ -40,5 +40,6 @@
 // queued, trashed or counted as final, and be in only one place (rule 37).
 //
 // Every eighth seed of TestSeeds and TestFailovers adds the clients of package mqttcheck, whose closes
-// are judged in the same way. With -mqtt, every seed does.
+// are judged in the same way. With -mqtt, every seed does. Every fourth seed, or with -stream every
+// seed, adds those of package streamcheck.
 package simulation

@@ -11,6 +11,7 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/history/mqttcheck"
+	"github.com/warrenmq/warren/broker/history/streamcheck"
 	"github.com/warrenmq/warren/broker/internal/test/nativecheck"
 )
 
@@ -34,6 +35,7 @@ type Report struct {
 
 	amqp      amqpReport
 	mqtt      mqttReport
+	stream    streamReport
 	native    nativecheck.Result
 	planned   plannedReport
 	accounted tally // what the ledger has covered
@@ -138,9 +140,13 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	}
 	var amqpResult amqpcheck.Result
 	var mqttResult mqttcheck.Result
+	var streamResult streamcheck.Result
 	if n.amqp != nil {
 		if n.amqp.mqtt != nil { // first, because its connections have session records too
 			mqttResult = n.amqp.mqtt.Finish()
+		}
+		if n.amqp.stream != nil {
+			streamResult = n.amqp.stream.Finish()
 		}
 		amqpResult = n.amqp.finish()
 	}
@@ -197,6 +203,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	if n.amqp != nil {
 		r.amqp = n.amqp.judge(amqpResult)
 		r.mqtt = mqttReport{mqttResult.Counts, n.amqp.judge(amqpcheck.Result{Connections: mqttResult.Connections}).Survived}
+		r.stream = streamReport{streamResult.Counts, n.amqp.judge(amqpcheck.Result{Connections: streamResult.Connections}).Survived}
 	}
 	if n.native != nil {
 		r.native = n.native.Check(c.timeline.forNative(c.Names(), start))

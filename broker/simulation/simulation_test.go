@@ -54,7 +54,7 @@ func TestSeeds(t *testing.T) {
 	}
 	runSeeds(t, count, 8, func(seed uint64, c *Cluster) {
 		c.traced = [...]int{Nodes, 1, 0}[seed/8%3]
-		if seed%4 == 2 && !c.mqtt { // with these seeds, the feature level rises during the faults
+		if seed%4 == 2 && !c.mqtt && !c.stream { // with these seeds, the feature level rises during the faults
 			holdLevelUntilRestart(c)
 		}
 	})
@@ -102,16 +102,16 @@ func runSeeds(t *testing.T, count, minSurvived int, prepare func(uint64, *Cluste
 			t.Parallel()
 			began, traced := time.Now(), 0
 			r := simulate(t, seed, func(c *Cluster) {
-				c.mqtt = *allMQTT || seed%8 == 1
+				c.mqtt, c.stream = *allMQTT || seed%8 == 1, *allStream || seed%4 == 1
 				prepare(seed, c)
 				traced = min(c.traced, 1)
 			})
-			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; %d annotated; jobs %+v; accounted %v; AMQP %+v; MQTT %+v; native %+v; %v",
+			t.Logf("seed %d: %v of virtual time in %v; %+v; %d user changes; %d imports; %d shovelled; %d annotated; jobs %+v; accounted %v; AMQP %+v; MQTT %+v; stream %+v; native %+v; %v",
 				seed, r.Virtual.Round(time.Millisecond),
-				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Imports, r.Shovelled, r.annotated, r.planned, r.accounted, r.amqp, r.mqtt, r.native, r.Did)
+				time.Since(began).Round(time.Millisecond), r.Counts, r.UserChanges, r.Imports, r.Shovelled, r.annotated, r.planned, r.accounted, r.amqp, r.mqtt, r.stream, r.native, r.Did)
 			if len(r.Violations) > 0 {
-				t.Errorf("seed %d, violations:\n%s\nreproduce with: go test ./broker/simulation -run '%s$' -seeds 1 -seed %d -mqtt=%t -count 10",
-					seed, strings.Join(r.Violations, "\n"), name, seed, *allMQTT)
+				t.Errorf("seed %d, violations:\n%s\nreproduce with: go test ./broker/simulation -run '%s$' -seeds 1 -seed %d -mqtt=%t -stream=%t -count 10",
+					seed, strings.Join(r.Violations, "\n"), name, seed, *allMQTT, *allStream)
 			}
 			mu.Lock()
 			defer mu.Unlock()

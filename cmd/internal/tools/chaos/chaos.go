@@ -61,6 +61,14 @@ func Run(ctx context.Context, o Options) (report Report, err error) {
 		defer r.mqtt.Stop()
 		r.injector.burst = func(d time.Duration) { r.resumable.Burst(d); r.mqtt.Burst(d) }
 	}
+	if r.streamProtocol, err = r.startStreamProtocol(ctx); err != nil {
+		return report, err
+	}
+	if r.streamProtocol != nil {
+		defer r.streamProtocol.Stop()
+		others := r.injector.burst
+		r.injector.burst = func(d time.Duration) { others(d); r.streamProtocol.Burst(d) }
+	}
 	if r.resuming, err = r.startNative(ctx); err != nil {
 		return report, err
 	}
@@ -135,7 +143,7 @@ func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(con
 		if r.resuming != nil {
 			r.resuming.Finish()
 		}
-		mqtt := r.finishMQTT()
+		mqtt, stream := r.finishMQTT(), r.finishStreamProtocol()
 		var err error
 		if r.survival, err = r.judgeConnections(r.resumable.Finish()); err != nil {
 			return err
@@ -144,6 +152,7 @@ func (r *run) runWorkload(ctx context.Context, n *nemesis, awaitHealthy func(con
 			r.judgeNative()
 		}
 		r.judgeOthers("MQTT", mqtt)
+		r.judgeOthers("stream protocol", stream)
 		if r.Driver != nil {
 			r.judgeOthers(r.Driver.Name, driven)
 		}

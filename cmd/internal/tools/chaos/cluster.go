@@ -111,7 +111,7 @@ func newCluster(executable, dir string, loopback bool, smallDiskSize int) (*clus
 		args := append([]string{"serve-badly", "--conditions", string(n.conditions), "--disk-timeout", timeout, "--node-id", id, "--data-dir", n.data, "--bootstrap-expect", fmt.Sprint(clusterSize), "--join", strings.Join(join, ","),
 			"--native-addr", listen.Native, "--amqp-addr", listen.AMQP, "--http-addr", listen.HTTP, "--raft-addr", listen.Raft, "--gossip-addr", listen.Gossip,
 			"--advertise-native", reach.Native, "--advertise-amqp", reach.AMQP, "--advertise-http", reach.HTTP, "--advertise-raft", reach.Raft,
-			"--advertise-gossip", reach.Gossip, "--mqtt-addr", listen.MQTT}, stressFlags...)
+			"--advertise-gossip", reach.Gossip, "--mqtt-addr", listen.MQTT, "--stream-addr", listen.Stream}, stressFlags...)
 		n.Path, n.Args = net.Command(i, executable, args)
 		c.nodes = append(c.nodes, n)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/history/mqttcheck"
+	"github.com/warrenmq/warren/broker/history/streamcheck"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 	"github.com/warrenmq/warren/cmd/internal/tools/driver"
@@ -42,17 +43,18 @@ type Options struct {
 type run struct {
 	Options
 	*workload
-	cluster     *cluster
-	injector    *injector
-	native      *clients.Native           // also an element of protocols
-	resumable   *amqpcheck.Workload       // nil unless connections must survive leader changes
-	mqtt        *mqttcheck.Workload       // nil unless the cluster serves MQTT
-	resuming    *amqpcheck.NativeWorkload // nil unless native sessions must survive leader changes
-	survival    *Survival                 // the result of resumable
-	temporary   bool                      // Dir is removed at the end, unless the run failed
-	historyFile *historyFile
-	begin       time.Time
-	logMu       sync.Mutex // serializes writes to Log
+	cluster        *cluster
+	injector       *injector
+	native         *clients.Native           // also an element of protocols
+	resumable      *amqpcheck.Workload       // nil unless connections must survive leader changes
+	mqtt           *mqttcheck.Workload       // nil unless the cluster serves MQTT
+	streamProtocol *streamcheck.Workload     // nil unless it serves the stream protocol
+	resuming       *amqpcheck.NativeWorkload // nil unless native sessions must survive leader changes
+	survival       *Survival                 // the result of resumable
+	temporary      bool                      // Dir is removed at the end, unless the run failed
+	historyFile    *historyFile
+	begin          time.Time
+	logMu          sync.Mutex // serializes writes to Log
 }
 
 func newRun(o Options) *run {

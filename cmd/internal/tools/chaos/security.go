@@ -21,7 +21,7 @@ func (c *cluster) secure(dir string) (err error) {
 		nodes = append(nodes, localcluster.SecureNode{Process: &n.Process, ID: n.id,
 			Dialed: []string{reach.Native, reach.AMQPS, reach.HTTP}, AMQPS: c.net.Listen(i).AMQPS})
 		localcluster.RequireLogin(&n.Process)
-		n.Args = append(n.Args, "--mqtts-addr", c.net.Listen(i).MQTTS)
+		n.Args = append(n.Args, "--mqtts-addr", c.net.Listen(i).MQTTS, "--streams-addr", c.net.Listen(i).Streams)
 	}
 	if c.access.TLS, err = localcluster.EnableTLS(dir, nodes); err != nil {
 		return err

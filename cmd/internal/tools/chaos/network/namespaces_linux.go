@@ -176,7 +176,7 @@ func (n *namespaces) Kind() string { return "network namespaces" }
 func (n *namespaces) Listen(node int) Addresses {
 	a := address(node)
 	return Addresses{Native: a + ":5670", AMQP: a + ":5672", AMQPS: a + ":5671", HTTP: a + ":15672",
-		MQTT: a + ":1883", MQTTS: a + ":8883", Raft: a + ":5680", Gossip: a + ":5690"}
+		MQTT: a + ":1883", MQTTS: a + ":8883", Stream: a + ":5552", Streams: a + ":5551", Raft: a + ":5680", Gossip: a + ":5690"}
 }
 
 func (n *namespaces) Reach(node int) Addresses { return n.Listen(node) }

@@ -20,7 +20,7 @@ const Clients = -1
 type Route struct{ From, To int }
 
 // Addresses holds the addresses of one node, by protocol.
-type Addresses struct{ Native, AMQP, AMQPS, MQTT, MQTTS, HTTP, Raft, Gossip string }
+type Addresses struct{ Native, AMQP, AMQPS, MQTT, MQTTS, Stream, Streams, HTTP, Raft, Gossip string }
 
 // Impairment degrades a node's link. Delay and Rate apply to outgoing traffic.
 type Impairment struct {

@@ -26,10 +26,10 @@ type relays struct {
 }
 
 // addressesPerNode is the number of fields in Addresses.
-const addressesPerNode = 8
+const addressesPerNode = 10
 
 func (a *Addresses) all() [addressesPerNode]*string {
-	return [addressesPerNode]*string{&a.Native, &a.AMQP, &a.AMQPS, &a.MQTT, &a.MQTTS, &a.HTTP, &a.Raft, &a.Gossip}
+	return [addressesPerNode]*string{&a.Native, &a.AMQP, &a.AMQPS, &a.MQTT, &a.MQTTS, &a.Stream, &a.Streams, &a.HTTP, &a.Raft, &a.Gossip}
 }
 
 // openRelays creates a network of relays on loopback addresses.

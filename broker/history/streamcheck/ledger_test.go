@@ -1,0 +1,38 @@
+package streamcheck
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/warrenmq/warren/broker/history/amqpcheck"
+)
+
+func TestLedgerFindsEachFault(t *testing.T) {
+	orderly, forced := &amqpcheck.Connection{Client: "a"}, &amqpcheck.Connection{Forced: true}
+	correct := []string{"p 1 0", "q 1 0", "p 2 0", "p 2 1", "p 2 2"}
+	for name, c := range map[string]struct {
+		bodies []string
+		then   func(l *ledger)
+		want   string
+	}{
+		"no fault":         {correct, func(l *ledger) { l.confirm(0, "p", 2) }, ""},
+		"repeat by fault":  {correct, func(l *ledger) { l.receive(0, 1, "q 1 0", forced) }, ""},
+		"repeat":           {correct, func(l *ledger) { l.receive(0, 1, "q 1 0", orderly) }, "offset 1 went to [a a]"},
+		"lost":             {correct, func(l *ledger) { l.confirm(0, "q", 2) }, "entry 2 of q was confirmed"},
+		"replicas differ":  {correct, func(l *ledger) { l.receive(0, 1, "r 1 0", nil) }, "offset 1 of"},
+		"skipped by group": {correct, func(l *ledger) { l.receive(0, 5, "r 1 0", nil) }, "has not received offset 5"},
+		"duplicate":        {[]string{"p 1 0", "p 1 0"}, func(*ledger) {}, `want "p 2 0"`},
+		"part of a batch":  {correct[:4], func(*ledger) {}, `want "p 2 2"`},
+	} {
+		var got string
+		l := &ledger{violation: func(format string, args ...any) { got += fmt.Sprintf(format, args...) }}
+		for offset, body := range c.bodies {
+			l.receive(0, uint64(offset), body, orderly)
+		}
+		c.then(l)
+		if l.check(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
