@@ -23,8 +23,9 @@ const (
 	// A replay costs messageCost for each message, and 1 for each bytesPerCost.
 	messageCost  = 64
 	bytesPerCost = 8
-	// minCount is the least number of messages that a read asks for.
-	minCount = 16
+	// The number of messages that a read asks for doubles from firstCount. Clients with small socket
+	// buffers take long to receive a full chunk, and see none of its messages meanwhile.
+	minCount, firstCount = 16, 64
 )
 
 // sizes keeps the messages of one read within one chunk of the stream protocol.
@@ -85,7 +86,7 @@ type wait struct {
 // the stream or that sequence. Calls must not overlap.
 func (r *Reader) Run(ctx context.Context, from uint64) error {
 	defer r.streams.Watch(r.stream, nil)()
-	r.next, r.count, r.pace = from, sizes.Count, replay.Pace{Sizes: &sizes}
+	r.next, r.count, r.pace = from, firstCount, replay.Pace{Sizes: &sizes}
 	defer r.pace.Count(&r.streams.limits, false)
 	defer r.report()
 	timer := time.NewTimer(time.Hour)
