@@ -131,6 +131,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkWorkQueues(t, n, level)
 	checkScheduled(t, n, level)
 	checkTrash(t, n, level)
+	checkStreamProtocol(t, n, level)
 	checkRestoredBodies(t, n, level)
 	if level >= levelRandomExchange {
 		n.inEachVhost(t, checkRandom)

@@ -68,6 +68,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	writeScheduled(t, w)
 	writeWorkQueues(t, w, v)
 	writeAnnotations(t, w, v)
+	writeStreamProtocol(t, w, v)
 	writeRequeues(t, w, v)
 	writeClients(t, w, v)
 	writeResumable(t, binary, w, "n2")

@@ -109,6 +109,7 @@ func testRestore(t *testing.T, name string, v variant) {
 	checkRequeues(t, n, level)
 	checkUnseen(t, n, level)
 	checkTrash(t, n, level)
+	checkStreamProtocol(t, n, level)
 	checkRestoredBodies(t, n, level)
 	if level >= levelRandomExchange {
 		n.inEachVhost(t, checkRandom)

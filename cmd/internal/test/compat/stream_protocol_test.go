@@ -1,0 +1,48 @@
+package compat
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/warrenmq/warren/fsm"
+)
+
+const opaqueStream = "opaque"
+
+// writeStreamProtocol leaves messages, a publisher's ID and an offset in a stream of the virtual host "/".
+func writeStreamProtocol(t *testing.T, w *writer, v variant) {
+	s := w.endpoint.connect(t, "/")
+	s.queue(opaqueStream, table{"x-queue-type": "stream"})
+	s.close()
+	appendCommands(t, w, v, opaqueStream, func(b *fsm.Batch, queue uint64) {
+		entries := append(fsm.AppendStreamEntry(nil, 7, 2, []byte("red")), "\x00\x00\x00\x01a\x00\x00\x00\x01b"...)
+		for range 2 {
+			b.Append(&fsm.AppendToStream{Queue: queue, Publisher: "p", Messages: 2, Entries: entries})
+		}
+		b.Append(fsm.StoreOffset{Queue: queue, Name: "kept", Offset: 1 << 63})
+		b.Append(fsm.StoreOffset{Queue: queue, Name: "deleted"})
+		b.Append(fsm.DeleteStreamName{Queue: queue, Kind: fsm.OffsetName, Name: "deleted"})
+	})
+}
+
+func checkStreamProtocol(t *testing.T, n *node, level uint16) {
+	if level < fsm.LevelStreamProtocol {
+		return
+	}
+	m := n.Machine()
+	vhost, _ := m.Vhost("/")
+	q, _ := m.Queue(vhost.Number, opaqueStream)
+	var scan fsm.StreamScan
+	check(t, m.ScanStream(q.Number, 1, 10, 1000, &scan))
+	var got string
+	for _, message := range scan.Messages {
+		filter, _ := fsm.OpaqueFilter(message.Properties)
+		got += fmt.Sprintf("%s:%s ", filter, message.Body)
+	}
+	for _, name := range append(m.StreamNames(q.Number, fsm.PublisherName), m.StreamNames(q.Number, fsm.OffsetName)...) {
+		got += fmt.Sprintf("%s=%x ", name.Name, name.Value)
+	}
+	if want := "red:a red:b p=7 kept=8000000000000000 "; got != want {
+		t.Errorf("the stream has %q, want %q", got, want)
+	}
+}
