@@ -46,6 +46,9 @@ func verifyUsage(s *state) error {
 				for _, c := range q.stream.cursors {
 					add(c.size())
 				}
+				for _, n := range append(s.streamNames.ViewOf(q.number, PublisherName), s.streamNames.ViewOf(q.number, OffsetName)...).Values() {
+					add(streamNameSize(n.Name))
+				}
 			}
 		}
 		for _, e := range v.exchanges {

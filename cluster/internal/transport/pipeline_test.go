@@ -61,7 +61,7 @@ func TestFailedPipelineUnblocksSender(t *testing.T) {
 		go func() {
 			defer close(done)
 			for range 5 {
-				if _, err := p.AppendEntries(nil, nil); err != nil {
+				if _, err := p.AppendEntries(new(raft.AppendEntriesRequest), nil); err != nil {
 					return
 				}
 			}

@@ -167,6 +167,25 @@ func FuzzStoredMessageLoads(f *testing.F) {
 	})
 }
 
+func FuzzExpand(f *testing.F) {
+	f.Add(sample(), []byte("red"))
+	f.Add([]byte("plain"), []byte(""))
+	f.Add(must((&amqp.Message{Value: "v", Properties: &amqp.MessageProperties{UserID: []byte("admin")},
+		ApplicationProperties: map[string]any{reserved.AMQP10: "forged"}}).MarshalBinary()), []byte("\xff"))
+	f.Fuzz(func(t *testing.T, body, filter []byte) {
+		m := &fsm.Message{Properties: append([]byte{0, 1}, filter[:min(len(filter), 1<<16-2)]...), Body: body}
+		Expand(m, "s")
+		properties := amqp091.PropertyBytes(m.Properties)
+		if _, found := properties.Value(amqp091.PropertyUserID); found || properties.Check() != nil || m.RoutingKey != "s" {
+			t.Fatalf("got the properties %x", m.Properties)
+		}
+		loaded, err := amqp10.ParseMessage(load(m))
+		if err != nil && !strings.Contains(err.Error(), "more than") || len(loaded.Properties.Field(amqp10.UserID).Bytes()) > 0 {
+			t.Fatalf("got the properties %x, %v", loaded.Properties, err)
+		}
+	})
+}
+
 // BenchmarkMessage measures the decoding, conversions and encoding of one delivered message.
 func BenchmarkMessage(b *testing.B) {
 	for name, m := range map[string]amqp.Message{"plain": {}, "properties": {

@@ -86,8 +86,10 @@ func filled[T any]() *T {
 			fill(v.Index(0))
 			fill(v.Index(1))
 		case v.Kind() == reflect.Struct:
-			for _, field := range v.Fields() {
-				fill(field)
+			for declared, field := range v.Fields() {
+				if declared.Tag.Get("msgpack") != "-" {
+					fill(field)
+				}
 			}
 		}
 	}
@@ -101,11 +103,18 @@ func everyMessage(body []byte) []func(Leader, Holder) {
 	const lane = 300
 	publishes, settlement, delivery := filled[Publishes](), filled[Settlement](), *filled[Delivery]()
 	publishes.List[0].Body, publishes.List[1].Body, settlement.Kind = body, body, fsm.Return
+	appends := &Publishes{First: 1, Channel: 2}
+	for range 2 {
+		c := filled[fsm.AppendToStream]()
+		c.Entries = append(c.Entries, body...)
+		appends.List = append(appends.List, Publication{RoutingKey: "s", Append: c})
+	}
 	delivery.Message = &fsm.Message{Sequence: 1 << 40, DeliveryCount: 2, Redelivered: true, Exchange: "e", RoutingKey: "k",
 		Properties: []byte{3}, Body: body}
 	return []func(Leader, Holder){
 		func(l Leader, _ Holder) { l.Report(filled[Report]()) },
 		func(l Leader, _ Holder) { l.Publish(lane, publishes) },
+		func(l Leader, _ Holder) { l.Publish(lane, appends) },
 		func(l Leader, _ Holder) { l.Settle(lane, settlement) },
 		func(l Leader, _ Holder) { l.Credit(lane, -1<<20) },
 		func(l Leader, _ Holder) { l.Request(lane, filled[Request]()) },

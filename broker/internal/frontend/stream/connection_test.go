@@ -1,0 +1,145 @@
+package stream_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
+	"github.com/warrenmq/warren/broker/internal/test/streamtest"
+	"github.com/warrenmq/warren/broker/internal/test/webtest"
+	"github.com/warrenmq/warren/broker/server"
+	"github.com/warrenmq/warren/fsm"
+)
+
+func TestBadFramesCloseTheConnection(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		oneOfTwo := frame.Begin(nil, frame.Publish).Uint8(0).Count(2).Uint64(1).Uint32(1).Uint8('x').End()
+		for input, want := range map[string]string{
+			"\x00\x10\x00\x01": "code 14", "\x00\x00\x00\x00": "code 13", string(oneOfTwo): "code 13",
+			string(frame.Begin(nil, 99).Uint32(1).End()):                            "code 13",
+			string(frame.Begin(nil, frame.Metadata).Uint32(1).Count(1 << 30).End()): "code 13",
+		} {
+			b := c.connect(a.node)
+			c.ok(b.DeclarePublisher(0, "", "s"))
+			b.Write([]byte(input))
+			b.expect(want)
+		}
+		c.expectStream(first)
+		for input, want := range map[string]string{"\x00\x01\x00\x01": "code 14", "AMQP\x00\x00\x09\x01": "code 14",
+			string(frame.Begin(nil, frame.Open).Uint32(1).Text("/").End()):   "code 13",
+			string(frame.Begin(nil, frame.Delete).Uint32(1).Text("s").End()): "code 13",
+		} {
+			b := c.dial(a.node)
+			b.Write([]byte(input))
+			b.expect(want)
+		}
+	})
+}
+
+func TestLogins(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		c.api().PutUser("u", "")
+		c.AwaitConvergence()
+		_, err := c.dial(a.node).Open("u", "wrong", "/")
+		c.refused(err, frame.AuthenticationFailure)
+		_, err = c.dial(a.node).Open("u", webtest.Password, "/")
+		c.refused(err, frame.VhostAccessFailure)
+		_, err = c.dial(a.node).Open(webtest.Root, webtest.Password, "missing")
+		c.refused(err, frame.VhostAccessFailure)
+		c.ok(a.Authenticate(webtest.Root, webtest.Password))
+		c.refused(a.Authenticate("u", webtest.Password), frame.CannotChangeUser)
+	})
+}
+
+func TestProtocolNeedsItsFeatureLevel(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, func(s *server.Config) { s.Cluster.MaxFeatureLevel = new(uint16(fsm.LevelStreamProtocol - 1)) })
+		_, err := c.dial(c.Leader()).Open(webtest.Root, webtest.Password, "/")
+		equal(c, strings.Contains(fmt.Sprint(err), "once every node is upgraded"), true)
+	})
+}
+
+// Clients dial until both answers name the same address.
+func TestOpenAndMetadataNameTheSameAddress(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		b := c.dial(a.node)
+		properties, err := b.Open(webtest.Root, webtest.Password, "/")
+		c.ok(err)
+		equal(c, fmt.Sprint(properties), "[advertised_host balancer advertised_port 5552]")
+		f, err := b.Call(frame.Metadata, func(f frame.Builder) frame.Builder { return f.Texts([]string{"s", "missing"}) })
+		c.ok(err)
+		equal(c, fmt.Sprintln(f.Uint32(), f.Uint16(), f.Text(), f.Uint32(), f.Uint32()), "1 0 balancer 5552 2\n")
+		equal(c, fmt.Sprintln(f.Text(), f.Uint16(), f.Uint16(), f.Uint32(), f.Uint32()), "s 1 0 2 0\n")
+		equal(c, fmt.Sprintln(f.Text(), f.Uint16(), f.Uint16(), f.Uint32(), f.Len()), "missing 2 65535 0 0\n")
+	}, func(s *server.Config) { s.Stream.Advertise.Host = "balancer" })
+}
+
+func TestEachRequestNeedsItsPermission(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		c.ok(a.CreateSuperStream("super", "super-0"))
+		query := func(key frame.Key, name string) func(*client) error {
+			return func(u *client) error { _, err := u.Query(key, "super-0", name); return err }
+		}
+		requests := []struct {
+			name string
+			send func(*client) error
+		}{
+			{"publish", func(u *client) error { return u.DeclarePublisher(0, "", "s") }},
+			{"subscribe", func(u *client) error { return u.Subscribe(0, "s", first, 1) }},
+			{"sequence", query(frame.QueryPublisherSequence, "s")},
+			{"offset", query(frame.QueryOffset, "s")},
+			{"stats", func(u *client) error { return u.named(frame.StreamStats, "s") }},
+			{"route", query(frame.Route, "super")},
+			{"partitions", func(u *client) error { return u.named(frame.Partitions, "super") }},
+			{"create", func(u *client) error { return u.Create("new") }},
+			{"delete", func(u *client) error { return u.named(frame.Delete, "new") }},
+			{"create-super", func(u *client) error { return u.CreateSuperStream("more", "more-0") }},
+			{"delete-super", func(u *client) error { return u.named(frame.DeleteSuperStream, "super") }},
+			{"store", func(u *client) error {
+				u.StoreOffset("n", "s", 1)
+				if err := u.Close(); err != nil && strings.Contains(err.Error(), "code 16") {
+					return streamtest.Refusal(frame.AccessRefused)
+				}
+				return nil
+			}},
+		}
+		c.api().PutUser("u", "")
+		for _, row := range [][4]string{{"", "", "", ""}, {"", ".*", "", "publish route partitions"},
+			{"", "", ".*", "subscribe sequence offset stats partitions store"}, {"", "^super$", "^super$", ""},
+			{".*", "", "", "create delete delete-super"}} {
+			c.api().Permit("%2F", "u", row[0], row[1], row[2])
+			c.AwaitConvergence()
+			u := c.connectAs(a.node, "u")
+			var allowed []string
+			for _, r := range requests {
+				if r.send(u) != streamtest.Refusal(frame.AccessRefused) {
+					allowed = append(allowed, r.name)
+				}
+			}
+			equal(c, strings.Join(allowed, " "), row[3])
+		}
+		c.refused(a.named(frame.StreamStats, "more-0"), frame.NoStream)
+	})
+}
+
+func TestRevocationEndsPublishersAndSubscriptions(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		c.api().PutUser("u", "")
+		c.api().Permit("%2F", "u", "", "^s$", "^s$")
+		c.AwaitConvergence()
+		reader, writer := c.connectAs(a.node, "u"), c.connectAs(a.node, "u")
+		c.ok(reader.Subscribe(0, "s", first, 9))
+		c.ok(writer.DeclarePublisher(0, "", "s"))
+		c.api().Permit("%2F", "u", "", "^s$", "")
+		reader.expect("dropped s 6")
+		writer.Publish(0, entries(1, "a")...)
+		writer.expect("confirm 0 [1]")
+		c.api().Permit("%2F", "u", "", "", "")
+		writer.expect("dropped s 6")
+		reader.expect()
+		c.api().Must("DELETE", "/api/users/u", "")
+		reader.expect("closed with code")
+	})
+}
