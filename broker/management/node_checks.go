@@ -54,6 +54,7 @@ var protocolAliases = map[string]string{
 	"web-stomp": nodeinfo.STOMP, "web_stomp": nodeinfo.STOMP, "http/web-stomp": nodeinfo.STOMP,
 	"stomps": nodeinfo.STOMPS, "stomp+tls": nodeinfo.STOMPS, "stomp+ssl": nodeinfo.STOMPS, "stomp/tls": nodeinfo.STOMPS,
 	"webstomp": nodeinfo.STOMP, "https/web-stomp": nodeinfo.STOMPS, "web-stomp/tls": nodeinfo.STOMPS, "web-stomp/ssl": nodeinfo.STOMPS,
+	"streams": nodeinfo.Streams, "stream+tls": nodeinfo.Streams, "stream+ssl": nodeinfo.Streams, "stream/tls": nodeinfo.Streams,
 	"http1": nodeinfo.HTTP, "http1.1": nodeinfo.HTTP, "http_api": nodeinfo.HTTP, "management": nodeinfo.HTTP,
 	"management_ui": nodeinfo.HTTP, "ui": nodeinfo.HTTP, "prometheus": nodeinfo.Metrics,
 	"cli": nodeinfo.Clustering, "distribution": nodeinfo.Clustering, "native": nodeinfo.Native,

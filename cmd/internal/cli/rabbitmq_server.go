@@ -187,7 +187,8 @@ func (s *serve) announce(node *server.Server, out io.Writer, plugins int) {
 	for _, l := range append([]server.Listener{{Protocol: "amqp", Addr: node.AMQPAddr()}, {Protocol: "amqps", Addr: node.AMQPSAddr()},
 		{Protocol: "http", Addr: node.HTTPAddr()}, {Protocol: "native", Addr: node.NativeAddr()}}, config.ParseListeners(s.Listen)...) {
 		kind := cmp.Or(map[string]string{"amqp": "TCP", "amqps": "TLS (SSL)", "mqtt": "MQTT TCP", "mqtts": "MQTT TLS",
-			"stomp": "STOMP TCP", "stomps": "STOMP TLS"}[strings.TrimPrefix(l.Protocol, "web-")], l.Protocol)
+			"stomp": "STOMP TCP", "stomps": "STOMP TLS", "stream": "Stream TCP",
+			"streams": "Stream TLS"}[strings.TrimPrefix(l.Protocol, "web-")], l.Protocol)
 		if host, port, err := net.SplitHostPort(l.Addr); err == nil {
 			log.Info("started " + kind + " listener on " + net.JoinHostPort(cmp.Or(strings.TrimPrefix(host, "0.0.0.0"), "::"), port))
 		}

@@ -96,6 +96,14 @@ func listCommands() []command {
 				o["connection"], o["version"] = pid(o.text("name")), encode(strings.TrimPrefix(o.text("protocol"), "STOMP "))
 			}}.print(c, rows, err)
 		}},
+		{"list_stream_connections [COLUMN...]", "Listing stream connections ...", readyNode, func(c *call) error {
+			rows, err := get[[]object](c, "connections")
+			rows = slices.DeleteFunc(rows, func(o object) bool { return o.text("protocol") != "stream" })
+			return listing{streamed: true, columns: "node conn_name=name", others: `pid port host peer_port peer_host user vhost
+			connection_state=state auth_mechanism heartbeat=timeout frame_max client_properties connected_at ssl ssl_protocol
+			ssl_key_exchange ssl_cipher ssl_hash peer_cert_subject peer_cert_issuer peer_cert_validity`,
+				adapt: func(o object) { o["pid"] = pid(o.text("name")) }}.print(c, rows, err)
+		}},
 		list("list_channels [COLUMN...]", "Listing channels ...", listing{path: "channels", streamed: true,
 			columns: "pid user consumer_count messages_unacknowledged", others: `connection name number vhost state transactional confirm
 			messages_uncommitted acks_uncommitted messages_unconfirmed prefetch_count global_prefetch_count`,

@@ -82,7 +82,8 @@ func (c *call) changePlugins(before []string) error {
 			return len(without(named, rabbitconf.ActivePlugins([]string{name}))) < len(named)
 		})
 		for _, name := range union(c.args, without(before, after)) {
-			hasPort := strings.Contains(name, "mqtt") || strings.Contains(name, "stomp") || name == "rabbitmq_prometheus"
+			hasPort := strings.Contains(name, "mqtt") || strings.Contains(name, "stomp") ||
+				name == "rabbitmq_stream" || name == "rabbitmq_prometheus"
 			if _, absent := rabbitconf.PluginNote(name); !absent && !hasPort {
 				c.warn(name + " is built into Warren, and keeps working")
 			}

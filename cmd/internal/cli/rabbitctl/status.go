@@ -27,7 +27,7 @@ func (l listener) String() string {
 
 var purposes = map[string]string{"amqp": "AMQP 0-9-1 and AMQP 1.0", "amqp/ssl": "AMQP 0-9-1 and AMQP 1.0 over TLS",
 	"http": "HTTP API", "https": "HTTP API over TLS (HTTPS)", "mqtt": "MQTT", "mqtt/ssl": "MQTT over TLS",
-	"stomp": "STOMP", "stomp/ssl": "STOMP over TLS",
+	"stomp": "STOMP", "stomp/ssl": "STOMP over TLS", "stream": "stream", "stream/ssl": "stream over TLS",
 	"http/prometheus": "Prometheus exporter API over HTTP", "https/prometheus": "Prometheus exporter API over TLS (HTTPS)"}
 
 type alarm struct {

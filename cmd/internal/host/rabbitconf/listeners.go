@@ -20,11 +20,7 @@ func listenerRules() []rule {
 			"`--listen`, for pages of all origins", nil},
 		{"web_stomp.port web_stomp.tcp.port web_stomp.tcp.ip web_stomp.tcp.listener web_stomp.ssl.port web_stomp.ssl.ip web_stomp.ssl.listener",
 			"`--listen`, for pages of all origins", nil},
-		{"proxy_protocol *mqtt.proxy_protocol *stomp.proxy_protocol", "Needs the load balancers' addresses in `WARREN_PROXY_PROTOCOL_FROM`", func(t *translator, e entry) {
-			if t.isTrue(e.key) {
-				t.needs(e, "WARREN_PROXY_PROTOCOL_FROM", "the addresses of the load balancers")
-			}
-		}},
+		proxyRule("proxy_protocol *mqtt.proxy_protocol *stomp.proxy_protocol"),
 		{strings.Join(tlsPrefixes, "* ") + "*", "See [TLS](#tls)", (*translator).checkTLSOption},
 		optional(rule{"connection_max ranch_connection_max", "`--amqp-max-connections`", func(t *translator, e entry) {
 			if e == cmp.Or(t.entries["connection_max"], e) && !strings.EqualFold(e.value, "infinity") {
@@ -36,6 +32,14 @@ func listenerRules() []rule {
 	}
 }
 
+func proxyRule(keys string) rule {
+	return rule{keys, "Needs the load balancers' addresses in `WARREN_PROXY_PROTOCOL_FROM`", func(t *translator, e entry) {
+		if t.isTrue(e.key) {
+			t.needs(e, "WARREN_PROXY_PROTOCOL_FROM", "the addresses of the load balancers")
+		}
+	}}
+}
+
 // needs refuses an entry unless a variable of Warren's supplies what is missing.
 func (t *translator) needs(e entry, variable, content string) {
 	if t.target == WarrenServe || t.site.env[variable] == "" {
@@ -45,11 +49,14 @@ func (t *translator) needs(e entry, variable, content string) {
 
 // isActive reports whether a plugin runs. The settings for warren serve may come without a list of
 // plugins, so there a plugin's keys are enough.
-func (t *translator) isActive(plugin string) bool {
+func (t *translator) isActive(plugin string) bool { return t.isActiveBy(plugin, plugin+".*") }
+
+// isActiveBy is like isActive, with the patterns of the plugin's keys.
+func (t *translator) isActiveBy(plugin, patterns string) bool {
 	if slices.Contains(t.plugins, pluginPrefix+plugin) {
 		return true
 	}
-	keys := t.all(plugin + ".*")
+	keys := t.all(patterns)
 	if len(keys) > 0 && t.target == WarrenServe && !exists(t.site.PluginsFile()) {
 		return true
 	} else if len(keys) > 0 {
@@ -68,6 +75,7 @@ func (t *translator) listeners() {
 	t.managementListeners()
 	t.pluginListeners("mqtt", "1883", "15675", "15676")
 	t.pluginListeners("stomp", "61613", "15674", "15673")
+	t.streamListeners()
 	if t.isActive("prometheus") {
 		secure := t.webAddress("prometheus.ssl.", "15691", false)
 		t.listen("metrics", "", t.webAddress("prometheus.tcp.", "15692", secure == nil)...)
@@ -145,7 +153,7 @@ func (t *translator) confineGuest() {
 			onlyLoopback && ip != nil && !ip.IsLoopback() && !ip.IsUnspecified():
 			return false
 		}
-		return !matches("amqp*", p.protocol) || !slices.Contains(t.Settings["refuse-logins"].Values, "password")
+		return !matches("amqp* stream*", p.protocol) || !slices.Contains(t.Settings["refuse-logins"].Values, "password")
 	}
 	if !t.hasManagement() && !slices.ContainsFunc(t.ports, accepts) {
 		t.add("refuse-logins", "guest-password", entry{})
@@ -205,7 +213,7 @@ func (t *translator) listen(protocol, tlsPrefix string, addresses ...entry) {
 		own, taken := t.Settings[protocol+"-addr"]
 		// Only the ports in --listen can close while the node runs, as those of plugins must.
 		hasFlag := matches("amqp amqps", protocol) || protocol == "http" && t.site.env["WARREN_HTTP_ADDR"] != "" ||
-			t.target == WarrenServe && matches("http mqtt mqtts stomp stomps metrics", protocol)
+			t.target == WarrenServe && matches("http mqtt mqtts stomp stomps stream streams metrics", protocol)
 		switch {
 		case !ok:
 			t.refuse(e, "must be PORT or IP:PORT")

@@ -18,10 +18,10 @@ const (
 		consistent_hash_exchange delayed_message_exchange event_exchange exchange_federation federation federation_common
 		federation_management federation_prometheus management management_agent message_deduplication mqtt
 		peer_discovery_common peer_discovery_k8s prometheus queue_federation random_exchange shovel shovel_management
-		shovel_prometheus stomp web_dispatch web_mqtt web_stomp`
+		shovel_prometheus stomp stream stream_management web_dispatch web_mqtt web_stomp`
 	absentPlugins = `auth_backend_internal_loopback aws jms_topic_exchange lvc_exchange message_timestamp
 		peer_discovery_aws peer_discovery_consul peer_discovery_etcd
-		recent_history_exchange sharding stream stream_management top tracing trust_store web_mqtt_examples web_stomp_examples`
+		recent_history_exchange sharding top tracing trust_store web_mqtt_examples web_stomp_examples`
 )
 
 func pluginNames(list string) (names []string) {
@@ -58,6 +58,7 @@ func PluginNote(name string) (_ Note, ok bool) {
 func ActivePlugins(enabled []string) []string {
 	dependencies := [][2]string{{"web_mqtt_examples", "web_mqtt"}, {"web_mqtt", "mqtt"},
 		{"web_stomp_examples", "web_stomp"}, {"web_stomp", "stomp"}, {"peer_discovery_k8s", "peer_discovery_common"},
+		{"stream_management", "stream management"},
 		{"shovel_management", "shovel management"}, {"shovel_prometheus", "shovel prometheus"},
 		{"federation_management", "federation management"}, {"federation_prometheus", "federation prometheus"},
 		{"management", "management_agent web_dispatch"}, {"prometheus", "management_agent web_dispatch"}}

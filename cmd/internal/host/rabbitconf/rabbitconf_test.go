@@ -103,7 +103,7 @@ var examples = map[string]string{
 
 	withMutualTLS + "management.ssl.certfile = c\nprometheus.ssl.certfile = c":                                                "tls-port-client-certs=https=none,metrics-tls=none\n",
 	withMutualTLS + "web_mqtt.ssl.verify = verify_peer\nweb_mqtt.ssl.fail_if_no_peer_cert = false\nweb_mqtt.ssl.certfile = c": "tls-port-client-certs=web-mqtts=optional\n",
-	withTLS + "management.ssl.certfile = c\nmanagement.ssl.verify = verify_peer":                                              "tls-port-client-certs=amqps=none,mqtts=none,stomps=none\n",
+	withTLS + "management.ssl.certfile = c\nmanagement.ssl.verify = verify_peer":                                              "tls-port-client-certs=amqps=none,mqtts=none,stomps=none,streams=none\n",
 
 	withTLS: "tls-client-certs=none\n",
 	withTLS + "ssl_options.verify = verify_peer":                                                "tls-client-certs=required\n",

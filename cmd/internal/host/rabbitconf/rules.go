@@ -54,7 +54,7 @@ func only(keys, values, alternative string) rule {
 
 // rules returns the table. The first row that matches a key applies.
 func rules() []rule {
-	return slices.Concat(protocolRules(), listenerRules(), loginRules(), consoleLoginRules(), oauthRules(), ldapRules(), httpAuthRules(), []rule{
+	return slices.Concat(protocolRules(), listenerRules(), streamRules(), loginRules(), consoleLoginRules(), oauthRules(), ldapRules(), httpAuthRules(), []rule{
 		flag("load_definitions management.load_definitions definitions.local.path", "load-definitions"),
 		only("definitions.import_backend", "local_filesystem local rabbit_definitions_import_local_filesystem", useLocalDefinitions),
 		refused("definitions.https.* definitions.tls.*", useLocalDefinitions),

@@ -106,7 +106,7 @@ func (t *translator) clientCertMode(groups ...string) (mode string, from entry) 
 
 // tlsPorts names the protocols of --tls-port-client-certs, with the groups of options that they use.
 var tlsPorts = []struct{ protocol, groups string }{
-	{"amqps", "ssl_options."}, {"mqtts", "ssl_options."}, {"stomps", "ssl_options."},
+	{"amqps", "ssl_options."}, {"mqtts", "ssl_options."}, {"stomps", "ssl_options."}, {"streams", "ssl_options."},
 	{"web-mqtts", "web_mqtt.ssl."}, {"web-stomps", "web_stomp.ssl."},
 	{"https", "management.ssl. management.listener.ssl_opts."}, {"metrics-tls", "prometheus.ssl."},
 }

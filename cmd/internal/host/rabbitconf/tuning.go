@@ -35,7 +35,7 @@ func tuningRules() []rule {
 		ignored("event_exchange.*", "events are published in the virtual host /, with headers as for AMQP 0-9-1"),
 		ignored("shovel.topology.*", "a shovel declares its missing queues, unless it has src-predeclared or dest-predeclared"),
 		ignored("product.* motd_file cluster_tags.* node_tags.*", "clients and monitors see Warren's name and version, and no tags"),
-		ignored("stream.*", "Warren does not serve this protocol"),
+		ignored("stream.*", "Warren stores and replicates streams like other queues, and tunes their connections itself"),
 		ignored("*tcp_listen_options* *num_acceptors.* *_timeout *.compress *.backlog *.max_keepalive reverse_dns_lookups "+
 			"socket_writer.* web_mqtt.ws_* web_mqtt.cowboy_opts.* web_mqtt.use_file_handle_cache "+
 			"web_stomp.ws_* web_stomp.cowboy_opts.* web_stomp.use_file_handle_cache", "Warren tunes its connections itself"),
