@@ -15,14 +15,16 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // localRun is a process of warren cluster local.
 type localRun struct {
 	process
-	lines       *bufio.Scanner
-	pids        map[string]int
-	mqtt, stomp string // the addresses of n3
+	lines               *bufio.Scanner
+	pids                map[string]int
+	mqtt, stomp, stream string // the addresses of n3
 }
 
 // startLocal starts a cluster in dir on free ports, and waits until it is ready.
@@ -35,7 +37,7 @@ func startLocal(t *testing.T, dir string, allProtocols bool) *localRun {
 		// The ports stay outside the ephemeral range.
 		r.cmd = exec.Command(exe, "cluster", "local", "--data-dir", dir, "--restart-delay", "100ms",
 			"--port-offset", strconv.Itoa(500+rand.IntN(3200)), fmt.Sprint("--mqtt=", allProtocols), fmt.Sprint("--stomp=", allProtocols),
-			"--websocket-origins=http://localhost:8000,http://localhost:8001")
+			fmt.Sprint("--stream=", allProtocols), "--websocket-origins=http://localhost:8000,http://localhost:8001")
 		r.cmd.Env = append(os.Environ(), asProgram+"=1", "WARREN_BIND=invalid:1", "WARREN_CONFIG=missing.toml")
 		out, err := r.cmd.StdoutPipe()
 		must(t, err)
@@ -53,6 +55,7 @@ func startLocal(t *testing.T, dir string, allProtocols bool) *localRun {
 		if allProtocols {
 			r.mqtt = r.await(`mqtt://(\S+)$`)[1]
 			r.stomp = r.await(`stomp://(\S+)$`)[1]
+			r.stream = r.await(`rabbitmq-stream://(\S+)$`)[1]
 		}
 		r.native = r.await(`WARREN_SERVERS=(\S+)`)[1]
 		return r
@@ -103,6 +106,7 @@ func TestLocalClusterRestartsNodesAndKeepsMessages(t *testing.T) {
 	c, err := net.Dial("tcp", r.mqtt)
 	must(t, err)
 	defer c.Close()
+	proctest.DialStream(t, r.stream)
 	for origin, want := range map[string]int{"http://localhost:8000": 101, "http://localhost:9000": 403} {
 		request, err := http.NewRequest(http.MethodGet, "http://"+r.stomp, nil)
 		must(t, err)

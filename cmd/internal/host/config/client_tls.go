@@ -34,7 +34,7 @@ type ClientTLS struct {
 	TLSClientCerts string `name:"tls-client-certs" env:"WARREN_TLS_CLIENT_CERTS" values:"none,optional,required" placeholder:"MODE" group:"TLS" help:"Whether TLS clients present a certificate: none, optional or required. Defaults to optional if the node has a client CA."`
 	TLSUserFrom    string `name:"tls-user-from" env:"WARREN_TLS_USER_FROM" values:"common-name,distinguished-name,dns,email,uri,other-name" default:"common-name" group:"TLS" help:"Part of a client certificate that is the user name for SASL EXTERNAL: common-name, distinguished-name, or an alternative name of type dns, email, uri or other-name."`
 
-	TLSPortClientCerts []string `name:"tls-port-client-certs" env:"WARREN_TLS_PORT_CLIENT_CERTS" sep:"," placeholder:"PROTOCOL=MODE" group:"TLS" help:"Comma-separated exceptions to --tls-client-certs, such as https=none,metrics-tls=none. The protocols are native, amqps, mqtts, stomps, web-mqtts, web-stomps, https and metrics-tls."`
+	TLSPortClientCerts []string `name:"tls-port-client-certs" env:"WARREN_TLS_PORT_CLIENT_CERTS" sep:"," placeholder:"PROTOCOL=MODE" group:"TLS" help:"Comma-separated exceptions to --tls-client-certs, such as https=none,metrics-tls=none. The protocols are native, amqps, mqtts, stomps, streams, web-mqtts, web-stomps, https and metrics-tls."`
 
 	TLSMinVersion      string `name:"tls-min-version" env:"WARREN_TLS_MIN_VERSION" values:"tls1.2,tls1.3" default:"tls1.2" group:"TLS" help:"Oldest version of TLS that clients may use: tls1.2 or tls1.3."`
 	TLSClientDepth     Count  `name:"tls-client-depth" env:"WARREN_TLS_CLIENT_DEPTH" default:"100" group:"TLS" help:"Maximum number of intermediate CAs between a client's certificate and a CA in --tls-client-ca."`

@@ -11,8 +11,8 @@ import (
 
 // shareableTexts names the settings with free text that cannot be a secret once it is valid.
 var shareableTexts = strings.Fields(`node-id data-dir join bind advertise listen native-addr amqp-addr amqps-addr
-	http-addr raft-addr gossip-addr mqtt-addr mqtts-addr stomp-addr stomps-addr metrics-addr advertise-native
-	advertise-amqp advertise-http advertise-raft advertise-gossip`)
+	http-addr raft-addr gossip-addr mqtt-addr mqtts-addr stomp-addr stomps-addr stream-addr streams-addr metrics-addr
+	advertise-native advertise-amqp advertise-http advertise-raft advertise-gossip advertise-stream advertise-streams`)
 
 // Shareable returns a line for each given setting, for a bug report. It shows only numbers, switches,
 // keywords and addresses, so a new setting with free text is omitted until it is listed.

@@ -17,7 +17,7 @@ const rabbitMQAdvice = "; translate RabbitMQ's settings with warren convert-conf
 const rabbitMQKeys = `(listeners|num_acceptors|management|prometheus|ssl_\w+|auth_\w+|tcp_listen_options|` +
 	`default_(pass|vhost|permissions|user_tags|queue_type)|definitions|cluster_(formation|name|partition_handling)|` +
 	`vm_memory_\w+|total_memory_\w+|disk_free_limit|proxy_protocol|log|heartbeat|handshake_timeout|` +
-	`(frame|channel|connection)_max|collect_statistics\w*|queue_\w+_locator|(quorum|classic)_queue|(web_)?(mqtt|stomp))`
+	`(frame|channel|connection)_max|collect_statistics\w*|queue_\w+_locator|(quorum|classic)_queue|(web_)?(mqtt|stomp)|stream)`
 
 var (
 	rabbitMQKey  = regexp.MustCompile(`(?i)^` + rabbitMQKeys + `(\.|$)`)
@@ -50,6 +50,9 @@ func unknownSetting(key string, flags []string) error {
 		advice = rabbitMQAdvice
 		if strings.Contains(flagName(key), "stomp") {
 			return fmt.Errorf("unknown setting %q; STOMP has stomp-addr and stomps-addr%s", key, advice)
+		}
+		if strings.HasPrefix(flagName(key), "stream") {
+			return fmt.Errorf("unknown setting %q; the stream protocol has stream-addr, streams-addr and advertise-stream%s", key, advice)
 		}
 		if strings.Contains(flagName(key), "mqtt") {
 			return fmt.Errorf("unknown setting %q; MQTT has mqtt-addr, mqtts-addr, mqtt-max-keep-alive and mqtt-max-session-expiry%s", key, advice)

@@ -20,6 +20,7 @@ func TestMistakenSettingsAreExplained(t *testing.T) {
 		{"rabbitmq.conf", `default_pass = horse`, tablePage},
 		{"a.toml", `mqtt.listeners.tcp.default = 1883`, "mqtt-addr"},
 		{"a.yaml", `web_mqtt.tcp.port: 15675`, tablePage},
+		{"a.yaml", `stream.listeners.tcp.1: 5552`, "stream-addr"},
 		{"a.yaml", `web_stomp.tcp.port: 15674`, "stomp-addr"},
 		{"advanced.config", `[].`, tablePage},
 		{"a.toml", `colour = "red"`, "unknown setting \"colour\"\n"},

@@ -103,6 +103,7 @@ func checkAddresses(ctx context.Context, c server.Config) (results []diagnosis.R
 	}
 	listeners = append(listeners, listener{"mqtt", "tcp", c.MQTT.Addr}, listener{"mqtts", "tcp", c.MQTT.TLSAddr},
 		listener{"stomp", "tcp", c.STOMP.Addr}, listener{"stomps", "tcp", c.STOMP.TLSAddr},
+		listener{"stream", "tcp", c.Stream.Addr}, listener{"streams", "tcp", c.Stream.TLSAddr},
 		listener{"metrics", "tcp", c.Metrics.Addr})
 	listeners = slices.DeleteFunc(listeners, func(l listener) bool { return l.address == "" })
 	var free []string

@@ -33,7 +33,7 @@ type Nodes struct {
 type node struct {
 	Process
 	native, amqp, http, raft string
-	mqtt, stomp              string // "" if the protocol is off
+	mqtt, stomp, stream      string // "" if the protocol is off
 }
 
 // New configures a cluster of size nodes in dir, on free loopback ports, without starting it. flags
@@ -123,6 +123,13 @@ func (n *Nodes) setSTOMP(addresses []string) {
 	}
 }
 
+func (n *Nodes) setStream(addresses []string) {
+	for i, address := range addresses {
+		m := n.all[i]
+		m.stream, m.Args = address, append(m.Args, n.addressFlag("stream"), address)
+	}
+}
+
 func (n *Nodes) addressFlag(protocol string) string {
 	if n.access.TLS != nil {
 		protocol += "s"
@@ -154,6 +161,9 @@ func (n *Nodes) MQTT() []string { return n.addresses(func(m *node) string { retu
 
 // STOMP returns the nodes' addresses from EnableSTOMP.
 func (n *Nodes) STOMP() []string { return n.addresses(func(m *node) string { return m.stomp }) }
+
+// Stream returns the nodes' addresses for the stream protocol.
+func (n *Nodes) Stream() []string { return n.addresses(func(m *node) string { return m.stream }) }
 
 // HTTP returns the nodes' HTTP addresses.
 func (n *Nodes) HTTP() []string { return n.addresses(func(m *node) string { return m.http }) }

@@ -22,6 +22,7 @@ const (
 	portStep       = 100
 	mqttPort       = 1883
 	stompPort      = 61613
+	streamPort     = 5552
 )
 
 // defaultPorts are a node's default ports, in the order that newNodes expects.
@@ -34,6 +35,7 @@ type Persistent struct {
 	PortOffset   int               // added to every port
 	MQTT         bool              // also open an MQTT port on each node
 	STOMP        bool              // also open a STOMP port on each node
+	Stream       bool              // also open a port for the stream protocol on each node
 	Flags        []string          // appended to each node's serve command
 	RestartDelay time.Duration     // how long a node that has exited stays down
 	Print        func(line string) // receives the addresses and events
@@ -60,7 +62,7 @@ func (p Persistent) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var mqtt, stomp []string
+	var mqtt, stomp, stream []string
 	if p.MQTT {
 		if mqtt, err = p.freeAddresses(mqttPort); err != nil {
 			return err
@@ -71,12 +73,18 @@ func (p Persistent) Run(ctx context.Context) error {
 			return err
 		}
 	}
+	if p.Stream {
+		if stream, err = p.freeAddresses(streamPort); err != nil {
+			return err
+		}
+	}
 	nodes, err := newNodes(p.Executable, p.Dir, addresses, p.Flags)
 	if err != nil {
 		return err
 	}
 	nodes.setMQTT(mqtt)
 	nodes.setSTOMP(stomp)
+	nodes.setStream(stream)
 	s := &supervisor{nodes: nodes, delay: p.RestartDelay, print: p.Print}
 	p.Print("Starting three nodes in " + nodes.dir)
 	if err = nodes.Form(ctx); err == nil {
@@ -145,6 +153,9 @@ func (p Persistent) printAddresses(nodes *Nodes) {
 	}
 	if p.STOMP {
 		lines = append(lines, "STOMP clients: stomp://"+strings.Join(nodes.STOMP(), ", stomp://"))
+	}
+	if p.Stream {
+		lines = append(lines, "Streams:       rabbitmq-stream://"+strings.Join(nodes.Stream(), ", rabbitmq-stream://"))
 	}
 	for _, line := range append(lines,
 		"Web console:   http://"+first.http+"/",

@@ -89,9 +89,10 @@ var rabbitResponses = map[string]string{
 	"/api/whoami":   `{"name": "admin", "tags": "administrator"}`,
 	"/api/overview": `{"rabbitmq_version": "4.1.0", "cluster_name": "rabbit@host"}`,
 	"/api/nodes": `[[], {"enabled_plugins": ["rabbitmq_management", "rabbitmq_amqp1_0", "rabbitmq_mqtt", "rabbitmq_stomp", "rabbitmq_prometheus",
-		"rabbitmq_stream"]}]`,
+		"rabbitmq_stream", "rabbitmq_sharding"]}]`,
 	"/api/connections": `[{"vhost": "v", "protocol": "AMQP 0-9-1"}, {"vhost": "v", "protocol": "MQTT 3.1.1"},
-		{"vhost": "v", "protocol": "AMQP 1-0"}, {"vhost": "v", "protocol": "Web STOMP 1.2"}, {"vhost": "v", "protocol": "stream"}]`,
+		{"vhost": "v", "protocol": "AMQP 1-0"}, {"vhost": "v", "protocol": "Web STOMP 1.2"}, {"vhost": "v", "protocol": "stream"},
+		{"vhost": "v", "protocol": "SMTP"}]`,
 	"/api/vhosts": `[{"name": "v", "description": "listed", "default_queue_type": "undefined",
 		"messages": 9, "cluster_state": {"rabbit@host": "running"}}]`,
 	"/api/exchanges": `[{"vhost": "v", "name": "", "type": "direct"}, {"vhost": "v", "name": "amq.topic", "type": "topic"},
@@ -127,7 +128,7 @@ func TestDefinitionsOfRabbitMQ(t *testing.T) {
 	o.DefinitionsOnly = true
 	plan, _ := migrate(t, o)
 	for text, object := range map[string]string{"amq.": "amq.gen-1",
-		"MQTT sessions": "aqos1", "federation": "x -> y", "lacks these plugins": "rabbitmq_stream",
+		"MQTT sessions": "aqos1", "federation": "x -> y", "lacks these plugins": "rabbitmq_sharding",
 		"Transient STOMP": "stomp-subscription-random",
 		"cluster name":    "prod", "x-message-ttl": `"invalid"`} {
 		wantFinding(t, plan.Skipped, text, object)
@@ -138,7 +139,9 @@ func TestDefinitionsOfRabbitMQ(t *testing.T) {
 		wantFinding(t, plan.Differences, text, object)
 	}
 	wantFinding(t, plan.Differences, "serves AMQP 1.0", "AMQP 1-0")
-	wantFinding(t, plan.Skipped, "protocols", "stream")
+	wantFinding(t, plan.Skipped, "protocols", "SMTP")
+	wantFinding(t, plan.Differences, "--stream-addr", "stream (connections: 1)")
+	wantFinding(t, plan.Differences, "--stream-addr", "rabbitmq_stream")
 	wantFinding(t, plan.Differences, "--stomp-addr", "Web STOMP 1.2")
 	wantFinding(t, plan.Differences, "--stomp-addr", "rabbitmq_stomp")
 	if report := fmt.Sprint(plan.Skipped); strings.Contains(report, "AMQP 1") || strings.Contains(report, "amqp1_0") {

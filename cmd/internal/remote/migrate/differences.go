@@ -23,6 +23,9 @@ const mqttDifference = "Warren serves MQTT with --mqtt-addr or --mqtts-addr, but
 const stompDifference = "Warren serves STOMP, also over WebSocket, with --stomp-addr or --stomps-addr. " +
 	"List the origins of web pages in --websocket-origins."
 
+const streamDifference = "Warren serves the stream protocol with --stream-addr or --streams-addr, but the offsets that " +
+	"consumers have stored are not copied."
+
 const holdingPrefix = " (messages: "
 
 // holding returns a suffix for the label of an object that has messages.
@@ -43,6 +46,8 @@ func (r *remarks) noteUsage(u usage) {
 			r.differences.add(mqttDifference, plugin)
 		case name == "stomp" || name == "web_stomp":
 			r.differences.add(stompDifference, plugin)
+		case name == "stream" || name == "stream_management":
+			r.differences.add(streamDifference, plugin)
 		case slices.ContainsFunc(configuredPlugins, func(p string) bool { return strings.HasPrefix(name, p) }):
 			r.differences.add("Warren replaces these plugins with settings of its own, which are not copied.", plugin)
 		default:
@@ -59,6 +64,8 @@ func (r *remarks) noteUsage(u usage) {
 			r.differences.add(mqttDifference, label)
 		case strings.Contains(protocol, "STOMP"):
 			r.differences.add(stompDifference, label)
+		case protocol == "stream":
+			r.differences.add(streamDifference, label)
 		case !strings.Contains(protocol, "0-9") && !strings.Contains(protocol, "0-8") && protocol != "":
 			r.skipped.add("Clients use protocols that Warren does not serve.", label)
 		}
