@@ -46,6 +46,11 @@ mqtt:
 stomp:
   enabled: false
 
+# The stream protocol: on port 5552 unless tls.required, and on port 5551 with tls.enabled. For clients
+# outside the Kubernetes cluster, set settings.advertise-stream or settings.advertise-streams.
+stream:
+  enabled: false
+
 # Mutual TLS and encrypted gossip between nodes. The chart generates what is not given.
 clusterTLS:
   # A Secret with tls.crt, tls.key and ca.crt. Its CA must issue certificates to nobody else.
@@ -94,7 +99,8 @@ persistence:
 # The service for clients.
 service:
   type: ClusterIP
-  # Some of amqp, amqps, http, native, mqtt, mqtts, stomp and stomps. Empty publishes all that are open.
+  # Some of amqp, amqps, http, native, mqtt, mqtts, stomp, stomps, stream and streams.
+  # Empty publishes all that are open.
   ports: []
   # For NodePort and LoadBalancer: Cluster (the default), or Local to keep clients' addresses.
   externalTrafficPolicy: ""

@@ -33,6 +33,7 @@ func TestInvalidValuesAreExplained(t *testing.T) {
 		`settings: {Bootstrap_Expect: 1}`:                                "use the value replicaCount",
 		`settings: {status-acess: login}`:                                "settings.status-acess is not a setting",
 		`settings: {mqtt-addr: ":1"}`:                                    "use the value mqtt.enabled",
+		`settings: {stream-addr: ":1"}`:                                  "use the value stream.enabled",
 		`settings: {stomps-addr: ":1"}`:                                  "use the value stomp.enabled",
 		`settings: {amqp-addr: ":1"}`:                                    "cannot be changed",
 		`resources: {limits: {memory: 512m}}`:                            "less than the 64Mi",
@@ -126,18 +127,21 @@ func TestArchiveValues(t *testing.T) {
 
 func TestProtocolSwitches(t *testing.T) {
 	for values, open := range map[string][]string{
-		"mqtt=null,stomp=null":                                                       nil,
+		"mqtt=null,stomp=null,stream=null":                                           nil,
 		"settings.mqtt-max-session-expiry=1h":                                        nil,
 		"mqtt.enabled=true,tls.required=false":                                       {"mqtt", "mqtts"},
 		"mqtt.enabled=true,tls.required=true":                                        {"mqtts"},
 		"mqtt.enabled=true,tls.required=false,tls.enabled=false,tls.existingSecret=": {"mqtt"},
 		"stomp.enabled=true,tls.required=false":                                      {"stomp", "stomps"},
+		"stream.enabled=true,tls.required=false":                                     {"stream", "streams"},
+		"stream.enabled=true,tls.required=true":                                      {"streams"},
 		"stomp.enabled=true,mqtt.enabled=true,tls.required=true":                     {"mqtts", "stomps"},
 	} {
 		out, err := template("--values=testdata/existing.yaml", "--set", values)
 		check(t, err)
 		out = strings.Join(strings.Fields(out), " ")
-		for name, port := range map[string]string{"mqtt": "1883", "mqtts": "8883", "stomp": "61613", "stomps": "61614"} {
+		for name, port := range map[string]string{"mqtt": "1883", "mqtts": "8883", "stomp": "61613", "stomps": "61614",
+			"stream": "5552", "streams": "5551"} {
 			for _, text := range []string{"WARREN_" + strings.ToUpper(name) + `_ADDR value: ":` + port,
 				name + ", containerPort: " + port, name + ", port: " + port, "{port: " + port} {
 				if want := slices.Contains(open, name); strings.Contains(out, text) != want {

@@ -93,6 +93,20 @@ func TestComposeSTOMPSwitchCombinesWithMQTT(t *testing.T) {
 	}
 }
 
+func TestComposeStreamSwitchAdvertisesThePublishedPorts(t *testing.T) {
+	out, err := output(compose([]string{"N3_STREAM_PORT=2000", "STREAM_HOST=mq"},
+		"-f", repository+"/deploy/docker/stream.yaml", "config", "--format", "json"))
+	check(t, err)
+	var project struct{ Services map[string]composeService }
+	check(t, json.Unmarshal([]byte(out), &project))
+	for name, port := range map[string]string{"n1": "5552", "n2": "5553", "n3": "2000"} {
+		if s := project.Services[name]; !strings.Contains(fmt.Sprint(s.Ports), "{127.0.0.1 "+port+"}") ||
+			s.Environment["WARREN_STREAM_ADDR"] != ":5552" || s.Environment["WARREN_ADVERTISE_STREAM"] != "mq:"+port {
+			t.Errorf("%s has the ports %v and the variables %v", name, s.Ports, s.Environment)
+		}
+	}
+}
+
 func TestComposeMQTTSwitch(t *testing.T) {
 	out, err := output(compose([]string{"N3_MQTT_PORT=2000"}, "-f", repository+"/deploy/docker/mqtt.yaml", "config", "--format", "json"))
 	check(t, err)

@@ -83,7 +83,7 @@ native: 5670
 {{- include "warren.optionalPorts" . }}
 {{- end }}
 
-{{/* helm upgrade --reuse-values leaves mqtt and stomp unset if the installed chart lacked them. */}}
+{{/* helm upgrade --reuse-values leaves mqtt, stomp and stream unset if the installed chart lacked them. */}}
 {{- define "warren.optionalPorts" -}}
 {{- if (.Values.mqtt).enabled }}
 {{- if not .Values.tls.required }}
@@ -99,6 +99,14 @@ stomp: 61613
 {{- end }}
 {{- if .Values.tls.enabled }}
 stomps: 61614
+{{- end }}
+{{- end }}
+{{- if (.Values.stream).enabled }}
+{{- if not .Values.tls.required }}
+stream: 5552
+{{- end }}
+{{- if .Values.tls.enabled }}
+streams: 5551
 {{- end }}
 {{- end }}
 {{- end }}
@@ -150,7 +158,8 @@ stomps: 61614
 {{- $ownedBy := dict "bootstrap-expect" "replicaCount" "join" "replicaCount" "data-dir" "persistence"
   "default-user" "auth" "default-password" "auth" "default-password-file" "auth" "load-definitions" "definitions"
   "client-tls" "tls" "tls-cert" "tls" "tls-key" "tls" "tls-dir" "clusterTLS"
-  "mqtt-addr" "mqtt.enabled" "mqtts-addr" "mqtt.enabled" "stomp-addr" "stomp.enabled" "stomps-addr" "stomp.enabled" }}
+  "mqtt-addr" "mqtt.enabled" "mqtts-addr" "mqtt.enabled" "stomp-addr" "stomp.enabled" "stomps-addr" "stomp.enabled"
+  "stream-addr" "stream.enabled" "streams-addr" "stream.enabled" }}
 {{- $settings := dict "anonymous" "none" "bind" "0.0.0.0" "cluster-tls" "require" "log-format" "json" "memory" (include "warren.memory" .) }}
 {{- range $key, $value := .Values.settings }}
 {{- $name := lower $key | replace "_" "-" }}
