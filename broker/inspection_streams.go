@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/format/streamarg"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // StreamState describes what a stream retains, and how far its cursors trail.
@@ -46,6 +47,16 @@ func (i *Inspection) Stream(q *QueueRow) (s StreamState, ok bool) {
 
 // Cursors lists the cursors of a stream that the same Inspection returned, sorted by name.
 func (i *Inspection) Cursors(q *QueueRow) []CursorState { return i.leadership.cursors(q.Number) }
+
+// StreamNames lists the stored offsets or the publishers of a stream that the same Inspection returned,
+// sorted by name. Their times are by the wall clock.
+func (i *Inspection) StreamNames(q *QueueRow, kind fsm.StreamNameKind) []fsm.StreamName {
+	names := i.machine.StreamNames(q.Number, kind)
+	for n := range names {
+		names[n].Updated = i.machine.RealTime(names[n].Updated)
+	}
+	return names
+}
 
 // StreamProgress describes the position of a stream's consumer.
 type StreamProgress struct {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -184,6 +185,31 @@ func (s *Session) DeleteCursor(ctx context.Context, stream, name string) (err er
 	if err == nil {
 		_, err = s.changeCursor(ctx, d, name, fsm.DeleteCursor{Queue: d.Queue().Number, Name: name})
 	}
+	return err
+}
+
+// DeleteStreamName deletes a stored offset or a publisher's last ID. The latter also needs the write
+// permission, because the publisher's repeated messages are then stored again.
+func (s *Session) DeleteStreamName(ctx context.Context, stream string, kind fsm.StreamNameKind, name string) (err error) {
+	action := "offset.delete"
+	if kind == fsm.PublisherName {
+		action, err = "publisher.delete", s.permit.Queue(auth.Write, stream)
+	}
+	defer s.auditCursor(action, stream, name[:min(len(name), fsm.MaxNameBytes)], &err)
+	if err != nil {
+		return err
+	}
+	d, err := s.findStream(ctx, stream)
+	if err != nil {
+		return err
+	}
+	// Below fsm.LevelStreamProtocol there are no names, so this also keeps the command out of the log.
+	number := d.Queue().Number
+	if _, found := s.machine.StreamName(number, kind, name); !found {
+		return cmp.Or(s.leadership.verify(ctx), error(errorf(fsm.NotFound,
+			"NOT_FOUND - no name %.255q in stream '%s' in vhost '%s'", name, stream, s.Vhost.Name)))
+	}
+	_, err = s.submissions.Call(ctx, fsm.DeleteStreamName{Queue: number, Kind: kind, Name: name})
 	return err
 }
 

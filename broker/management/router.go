@@ -26,7 +26,7 @@ type route struct {
 func routes() []route {
 	return slices.Concat(clusterRoutes(), objectRoutes(), vhostRoutes(), parameterRoutes(), userRoutes(),
 		definitionsRoutes(), shovelRoutes(), federationRoutes(), backupRoutes(), traceRoutes(), cursorRoutes(), mqttRoutes(),
-		delayedRoutes(), trashRoutes())
+		streamNameRoutes(), delayedRoutes(), trashRoutes())
 }
 
 // objectRoutes returns the routes for connections and for the contents of vhosts.

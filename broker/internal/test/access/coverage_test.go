@@ -161,6 +161,7 @@ var brokerOpcodes = map[string]string{
 	"AdvanceCursor":       "follows the acknowledgement of a permitted delivery",
 	"Annotate":            "only over AMQP 1.0; broker/internal/frontend tests its read permission",
 	"DeleteCursor":        "only over HTTP; see the matrix in broker/management",
+	"DeleteStreamName":    "only over HTTP; see the matrix in broker/management",
 	"PauseQueue":          "only over HTTP; see the matrix in broker/management",
 	"Previewed":           "only over HTTP; see the matrix in broker/management",
 	"BeginRestore":        "only over HTTP; see the matrix in broker/management",

@@ -3,10 +3,15 @@
 package console
 
 import (
+	"fmt"
+	"math"
 	"net/http"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/cluster/loopback"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 func TestStreamAndItsCursors(t *testing.T) {
@@ -121,4 +126,36 @@ func TestStreamAndItsCursors(t *testing.T) {
 	b.visit("#/" + target)
 	b.see("Offsets 2 to 6", "billing")
 	b.seeNo("Add cursor", "Reset", "Delete")
+}
+
+func TestStoredOffsetsAndPublishers(t *testing.T) {
+	const target, name = "queues/%2F/events", markup + " /%#?&+"
+	addresses, err := loopback.Addresses(1)
+	must(t, err)
+	c := startCluster(t, 1, "--stream-addr", addresses[0])
+	client := proctest.DialStream(t, addresses[0])
+	c.api("PUT", target, `{"durable":true,"arguments":{"x-queue-type":"stream"}}`)
+	b := c.open(0)
+	b.visit("#/" + target)
+	b.see("No cursors")
+	b.seeNo("Stored offsets", "Named publishers")
+
+	client.Publish("events", name, math.MaxUint64)
+	client.StoreOffset("events", name, 0)
+	b.visit("#/connections")
+	b.see("stream")
+	b.visit("#/" + target)
+	b.see("Stored offsets", "Named publishers", name, "18446744073709551615")
+	b.capture("stream-names")
+	b.click("Delete publisher " + name)
+	b.submit("Delete")
+	b.seeNo("Named publishers")
+	b.click("Delete offset " + name)
+	b.submit("Delete")
+	b.seeNo("Stored offsets")
+
+	for i := range 101 {
+		client.StoreOffset("events", fmt.Sprint("reader", i), 0)
+	}
+	b.see("The first 100 of 101")
 }

@@ -64,7 +64,8 @@ export default function connectionsView(page) {
       key: (connection) => connection.name,
       sort: 'user_provided_name',
       query: { columns: FIELDS },
-      advice: 'AMQP, MQTT, STOMP and native clients appear here while connected to any node.',
+      advice:
+        'AMQP, MQTT, STOMP, stream and native clients appear here while connected to any node.',
     }),
   ];
 }

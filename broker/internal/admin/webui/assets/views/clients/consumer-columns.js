@@ -22,7 +22,7 @@ function status({
   stream,
 }) {
   if (activity_status === 'waiting') {
-    const role = stream ? 'active consumer of its cursor' : 'single active consumer';
+    const role = stream?.cursor ? 'active consumer of its cursor' : 'single active consumer';
     return badge('Waiting', 'neutral', `Another consumer is the ${role}.`);
   }
   if (ack_required && prefetch_count > 0 && messages_unacknowledged >= prefetch_count) {

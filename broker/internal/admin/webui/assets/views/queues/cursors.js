@@ -22,9 +22,9 @@ const cursorPath = (page, name) => listPath(page) + path`/${name}`;
 /** @type {(page: Page, signal?: AbortSignal) => Promise<Cursor[]>} */
 export const loadCursors = (page, signal) => get(listPath(page), { signal });
 
-/** @param {Cursor} cursor */
-function nameCell({ name, missed }) {
-  const meaning = 'Retention removed these messages before the cursor passed them.';
+/** @param {{name: string, missed?: number}} position a cursor or a stored offset */
+export function nameCell({ name, missed = 0 }) {
+  const meaning = 'Retention removed these messages before the reader passed them.';
   return h(
     'div',
     { class: 'queue-name' },

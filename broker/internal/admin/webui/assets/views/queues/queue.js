@@ -21,6 +21,7 @@ import { keysSection } from './keys.js';
 import { pauseButtons } from './pause.js';
 import { deleteDialog, purgeDialog } from './remove.js';
 import { streamContents, streamTotals } from './stream.js';
+import { loadStreamNames, streamNamesSection } from './stream-names.js';
 
 /** @type {View} */
 export default async function queueView(page) {
@@ -49,16 +50,24 @@ export default async function queueView(page) {
         pausing.show(loaded.queue);
         const range = chosenRange(page, RANGES);
         const history = await loadQueueHistory(loaded.queue, range, signal);
-        const cursors = loaded.queue.stream ? await loadCursors(page, signal) : [];
-        return { ...loaded, range, history, cursors };
+        const [cursors = [], offsets, publishers] = loaded.queue.stream
+          ? await Promise.all([
+              loadCursors(page, signal),
+              loadStreamNames(page, 'offset', signal),
+              loadStreamNames(page, 'publisher', signal),
+            ])
+          : [];
+        return { ...loaded, range, history, cursors, offsets, publishers };
       },
-      ({ queue, delayed, range, history, cursors }) => [
+      ({ queue, delayed, range, history, cursors, offsets, publishers }) => [
         drainNotice(page, queue, outlook(queue, delayed)),
         queue.stream ? streamTotals(queue, queue.stream) : totals(queue),
         discardsSection(page, queue),
         rangeButtons(page, RANGES, range),
         grid(charts(queue, range, history)),
         queue.stream && cursorsSection(page, cursors, allowed.read),
+        streamNamesSection(page, 'offset', offsets, allowed.read),
+        streamNamesSection(page, 'publisher', publishers, allowed.read && allowed.write),
         queue.drain?.keys && keysSection(queue.drain.keys),
         consumers(queue),
         grid(settings(queue), queue.stream ? streamContents(queue, queue.stream) : storage(queue)),

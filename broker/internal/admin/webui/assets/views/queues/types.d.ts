@@ -107,6 +107,17 @@ export interface Cursor {
   consumers: number;
 }
 
+/** A stored offset, or a named publisher with its sequence. Times are Unix milliseconds. */
+export interface StreamName {
+  name: string;
+  escaped_name: string;
+  updated_timestamp: number;
+  offset?: number;
+  lag?: number;
+  missed?: number;
+  sequence?: number;
+}
+
 /** The messages that were discarded for one reason. Times are in RFC 3339. */
 export interface Discarded {
   reason: string;
