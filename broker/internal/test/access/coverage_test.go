@@ -189,6 +189,8 @@ var brokerOpcodes = map[string]string{
 	"PublishMQTT":         "only over MQTT; see the tests of broker/mqtt",
 	"ChangeSubscriptions": "only over MQTT; see the tests of broker/mqtt",
 	"AdvanceMQTT":         "only over MQTT; see the tests of broker/mqtt",
+	"AppendToStream":      "only over the stream protocol; see its tests",
+	"StoreOffset":         "only over the stream protocol; see its tests",
 }
 
 func TestEveryOpcodeHasAnEntry(t *testing.T) {
