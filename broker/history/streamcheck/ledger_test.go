@@ -31,7 +31,8 @@ func TestLedgerFindsEachFault(t *testing.T) {
 			l.receive(0, uint64(offset), body, orderly)
 		}
 		c.then(l)
-		if l.check(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		l.check()
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}

@@ -67,7 +67,8 @@ func TestFollowerDeliversRightAfterTheConfirm(t *testing.T) {
 			p.Publish(0, entries(i, "m")...)
 			p.next()
 			confirmed := time.Now()
-			if a.next(); time.Since(confirmed) > 3*nodetest.Latency {
+			a.next()
+			if time.Since(confirmed) > 3*nodetest.Latency {
 				c.Fatalf("message %d arrived %v of virtual time after its confirm", i, time.Since(confirmed))
 			}
 		}
