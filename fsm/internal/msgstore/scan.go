@@ -82,7 +82,7 @@ func (s *Scan) Reset() {
 // Load reads and verifies the contents that List has not found in memory. It needs no lock. Unlike
 // Files.Load, it does not record corruption, and after an error no message is valid.
 func (s *Scan) Load(f *Files) error {
-	if len(s.records) == 0 { // f may be nil
+	if len(s.records)+len(s.bodies) == 0 { // f may be nil
 		return nil
 	}
 	var r store.Record
