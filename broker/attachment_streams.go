@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
@@ -20,6 +21,23 @@ import (
 
 func (s *Session) readsLocally() bool {
 	return s.attachment != nil && protocols.Named(s.Client.Protocol).ReadsLocally()
+}
+
+// closeGrace is how long a connection that an operator closes may still store the offsets that its node
+// has received. They have no answer, so their client cannot know which ones to repeat.
+const closeGrace = 2 * time.Second
+
+// endAfterGrace ends the sessions that their nodes have not closed within closeGrace.
+func endAfterGrace(sessions []*Session, reason string) {
+	grace, cancel := context.WithTimeout(context.Background(), closeGrace)
+	defer cancel()
+	for _, s := range sessions {
+		select {
+		case <-s.ended:
+		case <-grace.Done():
+			s.end(reason)
+		}
+	}
 }
 
 func outcomeOf(err error) link.Outcome {

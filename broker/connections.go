@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/broker/internal/limit/waits"
 	"github.com/warrenmq/warren/broker/internal/socket/netio"
 	"github.com/warrenmq/warren/broker/internal/stats/listing"
@@ -159,8 +160,13 @@ func (l *leadership) endSessions(reason string, matches func(*Session) bool) (n 
 	for _, s := range ended {
 		l.forgetAnswers(s.Client.User)
 		l.log.Info("closing connection", "connection", s.Name(), "peer", s.Client.Peer, "reason", reason)
-		s.end(reason)
+		if s.readsLocally() {
+			s.attachment.event(&link.Event{Kind: link.CloseSoon, Reason: reason})
+		} else {
+			s.end(reason)
+		}
 	}
+	endAfterGrace(ended, reason)
 	for _, s := range ended {
 		if s.attachment != nil && err == nil {
 			err = s.submissions.Wait(context.Background())

@@ -12,8 +12,8 @@ import (
 // The methods in this file need the holder and fsm.LevelStreamProtocol. Package holder describes them.
 // Any goroutine may call them, unless their comments say otherwise.
 
-// AccessWatcher is an optional part of a Handler.
-type AccessWatcher = holder.AccessWatcher
+// StreamWatcher is an optional part of a Handler.
+type StreamWatcher = holder.StreamWatcher
 
 // The arguments and answers of requests about streams.
 type (
@@ -68,6 +68,9 @@ func (c *Channel) ReportProgress(p link.ReadProgress) { holder.ReportProgress(c.
 
 // ReleaseGroup tells the leader that the active member of a group has stopped reading.
 func (c *Channel) ReleaseGroup(tag string) { holder.ReleaseGroup(c.held(), tag) }
+
+// ForceClose stops the reader as the end of the session would, but leaves the session open.
+func (c *Conn) ForceClose(reason string) { c.interrupt(errorf(Forced, "%s", reason)) }
 
 // AwaitResults waits until the session's operations so far have their results, also after Drain.
 func (s *Session) AwaitResults(ctx context.Context) error { return s.backend.Settled(ctx) }

@@ -265,6 +265,10 @@ func (s *Session) handleEvent(e *link.Event) {
 		s.decisions.Apply(e.Decisions)
 	case e.Kind == link.AccessChanged:
 		s.reportAccessChange()
+	case e.Kind == link.CloseSoon:
+		if w, ok := s.receiver.(StreamWatcher); ok {
+			w.CloseSoon(e.Reason)
+		}
 	case e.Kind == link.Gate:
 		s.gate.set(e.On)
 	case e.Kind == link.LimitApplied && s.limits != nil:

@@ -104,14 +104,16 @@ func (ch *Channel) notifyOfReader(kind link.NoticeKind, p link.ReadProgress, upd
 	s.flush()
 }
 
-// AccessWatcher is a receiver that learns when its user's permissions may have changed, which includes
-// each leader change.
-type AccessWatcher interface {
+// StreamWatcher is the receiver of a stream client. Its methods must not block.
+type StreamWatcher interface {
+	// AccessChanged says that the user's permissions may have changed, as after each leader change.
 	AccessChanged()
+	// CloseSoon asks for an orderly close. The leader ends the session if that takes too long.
+	CloseSoon(reason string)
 }
 
 func (s *Session) reportAccessChange() {
-	if w, ok := s.receiver.(AccessWatcher); ok {
+	if w, ok := s.receiver.(StreamWatcher); ok {
 		w.AccessChanged()
 	}
 }

@@ -57,7 +57,7 @@ type connection struct {
 
 var (
 	_ frontend.ActivityWatcher = (*connection)(nil)
-	_ frontend.AccessWatcher   = (*connection)(nil)
+	_ frontend.StreamWatcher   = (*connection)(nil)
 )
 
 func newConnection(s *Server, c *frontend.Conn) *connection {
@@ -213,6 +213,9 @@ func (n *connection) warn(event string, r *refusal) {
 
 // fail ends the connection, unless it is closing already. It does not block.
 func (n *connection) fail(err error) { n.channel.Abort(err) }
+
+// CloseSoon implements frontend.StreamWatcher.
+func (n *connection) CloseSoon(reason string) { n.ForceClose(reason) }
 
 // close lets the frames so far take effect, and then releases the session. A group's next member thus
 // finds the offsets that this client has stored. last is the frame that was read last.

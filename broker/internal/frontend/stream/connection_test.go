@@ -1,11 +1,13 @@
 package stream_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
 	"github.com/warrenmq/warren/broker/internal/test/streamtest"
 	"github.com/warrenmq/warren/broker/internal/test/webtest"
@@ -141,5 +143,50 @@ func TestRevocationEndsPublishersAndSubscriptions(t *testing.T) {
 		reader.expect()
 		c.api().Must("DELETE", "/api/users/u", "")
 		reader.expect("closed with code")
+	})
+}
+
+func TestWebServiceDecidesLoginsAndPermissions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		service := webtest.NewAuthService(t, webservice.Config{}, func(q webtest.Question) string {
+			if q.About == "user" && q.Get("password") != webtest.Password || q.About == "resource" && q.Get("name") != "s" {
+				return "deny"
+			}
+			return "allow"
+		})
+		c := start(t, service.Configure)
+		root := c.connect(c.Leader())
+		c.ok(errors.Join(root.Create("s"), root.Create("other")))
+		_, err := c.dial(c.Followers()[0]).Open("remote", "wrong", "/")
+		c.refused(err, frame.AuthenticationFailure)
+
+		a := c.connectAs(c.Followers()[0], "remote")
+		c.refused(a.DeclarePublisher(0, "", "other"), frame.AccessRefused)
+		c.refused(a.Subscribe(0, "other", first, 1), frame.AccessRefused)
+		c.ok(errors.Join(a.DeclarePublisher(0, "", "s"), a.Subscribe(0, "s", first, 0)))
+		c.changeLeader()
+		a.Publish(0, entries(1, "a")...)
+		a.expect("confirm 0 [1]")
+		a.Credit(0, 1)
+		a.expect("chunk 0 at 0 [a]")
+		a.StoreOffset("n", "s", 3)
+		equal(c, a.query(frame.QueryOffset, "n"), 3)
+		a.StoreOffset("n", "other", 3)
+		a.expect("code 16")
+	})
+}
+
+func TestLimitsOfAVhostApply(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		c.api().Must("PUT", "/api/vhost-limits/%2F/max-connections", `{"value":1}`)
+		c.api().Must("PUT", "/api/vhost-limits/%2F/max-queues", `{"value":1}`)
+		c.api().Must("PUT", "/api/vhost-limits/%2F/max-messages", `{"value":2}`)
+		_, err := c.dial(a.node).Open(webtest.Root, webtest.Password, "/")
+		c.refused(err, frame.VhostAccessFailure)
+		c.refused(a.Create("t"), frame.PreconditionFailed)
+		c.ok(a.DeclarePublisher(0, "", "s"))
+		a.Publish(0, entries(1, "a+b+c")...)
+		a.Publish(0, entries(2, "a+b")...)
+		a.expect("error 0 [1] 17", "confirm 0 [2]")
 	})
 }

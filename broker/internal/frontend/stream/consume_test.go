@@ -96,6 +96,31 @@ func TestOffsetsAreReturnedExactly(t *testing.T) {
 	})
 }
 
+func TestOperatorsCloseKeepsTheLastOffsets(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		rows, err := c.Leader().Broker().Connections()
+		c.ok(err)
+		for offset := range uint64(100) {
+			a.StoreOffset("n", "s", offset)
+		}
+		c.ok(c.Leader().Broker().CloseSession(rows[0].Name, "for a test"))
+		a.expect("for a test")
+		equal(c, c.connect(a.node).query(frame.QueryOffset, "n"), 99)
+	})
+}
+
+func TestOperatorsCloseDoesNotDependOnTheClientsNode(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		leader := c.Leader().Broker()
+		rows, err := leader.Connections()
+		c.ok(err)
+		heal := c.Partition(a.node)
+		c.ok(leader.CloseSession(rows[0].Name, "for a test"))
+		heal()
+		equal(c, strings.Contains(a.Err().Error(), "closed with code 6"), true)
+	})
+}
+
 func TestRetentionOvertakesAReader(t *testing.T) {
 	run(t, func(c *cluster, a *client) {
 		c.ok(a.Create("aging", "max-age", "10s"))
@@ -155,10 +180,32 @@ func TestReaderContinuesThroughAnInstalledSnapshot(t *testing.T) {
 		for _, n := range others {
 			_ = n.Node().Snapshot() // fails if it has just taken one
 		}
+		pass(3 * time.Second) // the leader stops retaining its log for the follower
 		heal()
-		equal(c, slices.Equal(append(got, a.receive(len(want)-len(got))...), want), true)
+		got = append(got, a.receive(len(want)-len(got))...)
+		equal(c, slices.Equal(got, want), true)
 		equal(c, c.log.Count("sending a snapshot") > 0, true)
 	}, func(s *server.Config) { s.Cluster.SnapshotBytes, s.Cluster.TrailingBytes = 1<<20, 1 })
+}
+
+// Before a snapshot, a large body is only in the log, or in a cache.
+func TestEverySizeReturnsBeforeAndAfterASnapshot(t *testing.T) {
+	run(t, func(c *cluster, _ *client) {
+		want := []string{""}
+		for size := 1; size < 1<<20; size *= 3 {
+			want = append(want, numbered(3, size)...)
+		}
+		c.write("s", want...)
+		for range 2 {
+			c.AwaitConvergence()
+			for _, n := range c.Nodes {
+				b := c.connect(n)
+				c.ok(b.Subscribe(0, "s", first, 1))
+				equal(c, slices.Equal(b.receive(len(want)), want), true)
+				c.ok(n.Node().Snapshot())
+			}
+		}
+	})
 }
 
 // corrupt flips a bit in each of a node's files that has the text, and returns their number.

@@ -83,7 +83,7 @@ func (n *connection) removePublisher(p *publisher) {
 	delete(n.publishers, p.id)
 }
 
-// AccessChanged implements frontend.AccessWatcher. It has the leader check the streams of the publishers,
+// AccessChanged implements frontend.StreamWatcher. It has the leader check the streams of the publishers,
 // which would otherwise learn of a deletion or a revocation only from their next publish.
 func (n *connection) AccessChanged() {
 	if n.rechecking.Swap(true) {

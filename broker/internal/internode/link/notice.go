@@ -111,6 +111,7 @@ const (
 	OpenLogin                            // Login, on lane 0; earlier releases ignore it
 	Decided                              // Decisions: add them to SessionState.Decisions; earlier releases ignore it
 	AccessChanged                        // the permissions of a stream client's user have changed
+	CloseSoon                            // Reason: an operator closes a stream client, whose node may still store its offsets
 )
 
 // Event is a message that the leader sends on its own initiative.
