@@ -88,6 +88,7 @@ var measurements = map[string]measurement{
 	"stream":           {measureStream, 3, 0},
 	"stream-isolation": {measureIsolation, 5, 2 * time.Second},
 	"stream-long":      {measureLongStream, 5, 0},
+	"stream-protocol":  {measureStreamProtocol, 3, 2 * time.Second},
 	"stream-readers":   {measureReaders, 1, 0},
 	"stream-retention": {measureRetention, 1, 30 * time.Second},
 }
