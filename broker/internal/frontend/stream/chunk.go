@@ -3,7 +3,6 @@ package stream
 import (
 	"encoding/binary"
 	"slices"
-	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/format/convert"
 	"github.com/warrenmq/warren/broker/internal/format/streamarg"
@@ -22,12 +21,9 @@ const (
 	pieceBytes = 256 << 10 // in which a large body is written
 )
 
-var chunkBuffers = sync.Pool{New: func() any { return new(make([]byte, 0, 2*maxChunkBytes)) }}
-
 // Deliver implements replica.Sink.
 func (s *subscription) Deliver(messages []fsm.ScannedMessage, last uint64) (handled, sent int) {
-	n, buffer := s.connection, chunkBuffers.Get().(*[]byte)
-	defer chunkBuffers.Put(buffer)
+	n := s.connection
 	for handled < len(messages) {
 		first := &messages[handled]
 		if !s.matches(first) {
@@ -43,8 +39,7 @@ func (s *subscription) Deliver(messages []fsm.ScannedMessage, last uint64) (hand
 		if len(first.Body) > connio.LargeBody {
 			n.Out.AppendLarge(largeChunk(&c, first))
 		} else {
-			chunk := s.fill((*buffer)[:c.HeadBytes()], &c, messages[handled:])
-			n.Out.Append(func(b []byte) []byte { return append(b, chunk...) })
+			n.Out.Append(func(b []byte) []byte { return s.appendChunk(b, &c, messages[handled:]) })
 		}
 		handled, sent = handled+c.Messages, sent+c.Messages
 	}
@@ -55,11 +50,12 @@ func (s *subscription) matches(m *fsm.ScannedMessage) bool {
 	return len(s.filter.Values) == 0 || s.filter.Matches(m.Properties)
 }
 
-// fill appends the first of the messages and those that may follow it to the space for a chunk's head,
-// and counts them in c. It returns the complete frame.
-func (s *subscription) fill(b []byte, c *frame.Chunk, messages []fsm.ScannedMessage) []byte {
-	head, limit := len(b), min(len(b)+maxChunkBytes, s.connection.frameMax)
-	b = appendMessage(b, &messages[0])
+// appendChunk appends a frame with the first of the messages and those that may follow it, and counts them
+// in c.
+func (s *subscription) appendChunk(b []byte, c *frame.Chunk, messages []fsm.ScannedMessage) []byte {
+	start, head := len(b), len(b)+c.HeadBytes()
+	limit := min(head+maxChunkBytes, start+s.connection.frameMax)
+	b = appendMessage(append(b, make([]byte, c.HeadBytes())...), &messages[0])
 	for ; c.Messages < min(len(messages), maxChunkMessages); c.Messages++ {
 		m := &messages[c.Messages]
 		if m.Sequence != messages[c.Messages-1].Sequence+1 || m.Arrived-c.Time >= maxChunkMillis || len(b)+len(m.Body) > limit || !s.matches(m) {
@@ -71,7 +67,7 @@ func (s *subscription) fill(b []byte, c *frame.Chunk, messages []fsm.ScannedMess
 		}
 		b = extended
 	}
-	c.PutHead(b[:head], b[head:])
+	c.PutHead(b[start:head], b[head:])
 	return b
 }
 
