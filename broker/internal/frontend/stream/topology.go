@@ -194,6 +194,8 @@ func (n *connection) deleteSuperStream(ctx context.Context, r *frame.Request) er
 	if !super.Marked { // streams that are bound to an ordinary exchange are not its parts
 		return refuse(frame.NoStream, "exchange %q is not a super stream", r.Name)
 	}
+	// Nor is a stream that someone has bound to receive copies.
+	super.Partitions = slices.DeleteFunc(super.Partitions, func(p frontend.Partition) bool { return p.Order < 0 })
 	err = each(ctx, len(super.Partitions), func(ctx context.Context, i int) error {
 		return n.channel.DeleteStream(ctx, super.Partitions[i].Stream, super.Partitions[i].Number)
 	})

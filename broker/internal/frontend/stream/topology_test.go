@@ -54,6 +54,7 @@ func TestSuperStreams(t *testing.T) {
 		c.api().Must("PUT", "/api/queues/%2F/queue", `{"durable":true}`)
 		c.api().Must("POST", "/api/bindings/%2F/e/super/q/queue", `{"routing_key":"p7"}`)
 		c.api().Must("POST", "/api/bindings/%2F/e/amq.direct/q/s", `{"routing_key":"k"}`)
+		c.api().Must("POST", "/api/bindings/%2F/e/super/q/s", `{"routing_key":"p7"}`)
 		c.refused(a.named(frame.DeleteSuperStream, "amq.direct"), frame.NoStream)
 		c.ok(a.named(frame.DeleteSuperStream, "super"))
 		equal(c, c.Leader().Machine().Totals().Queues, 2)
