@@ -113,7 +113,8 @@ func firstInequivalent(received, current []table.Field, level uint16) string {
 	types, lenient := DeclaredTypes(current), level >= feature.LenientDeclare
 	for i := range queueArguments {
 		a := &queueArguments[i]
-		if a.types&types == 0 {
+		// Some clients of the stream protocol always send a locator, which has no effect.
+		if a.types&types == 0 || types == Stream && a.name == "x-queue-leader-locator" && level >= feature.StreamProtocol {
 			continue
 		}
 		x, y := table.Find(received, a.name), table.Find(current, a.name)
