@@ -196,6 +196,10 @@ func superStream(m *fsm.Machine, vhost fsm.VhostInfo, name string, key *string) 
 		}
 	}
 	slices.SortStableFunc(super.Partitions, func(a, b link.Partition) int { return cmp.Compare(a.Order, b.Order) })
+	// A stream that is bound to receive copies would change the partition of every key.
+	if first := slices.IndexFunc(super.Partitions, func(p link.Partition) bool { return p.Order >= 0 }); key == nil && first > 0 {
+		super.Partitions = super.Partitions[first:]
+	}
 	return super, nil
 }
 

@@ -10,6 +10,7 @@ import (
 func TestCreateAndDelete(t *testing.T) {
 	run(t, func(c *cluster, a *client) {
 		c.refused(a.Create("s"), frame.StreamExists)
+		c.refused(a.Create("s", "queue-leader-locator", "least-leaders"), frame.StreamExists)
 		c.refused(a.Create("s", "max-age", "1h"), frame.PreconditionFailed)
 		c.refused(a.Create("t", "max-age", "soon"), frame.PreconditionFailed)
 		c.refused(a.Create("t", "max-length-bytes", "many"), frame.PreconditionFailed)
@@ -55,6 +56,7 @@ func TestSuperStreams(t *testing.T) {
 		c.api().Must("POST", "/api/bindings/%2F/e/super/q/queue", `{"routing_key":"p7"}`)
 		c.api().Must("POST", "/api/bindings/%2F/e/amq.direct/q/s", `{"routing_key":"k"}`)
 		c.api().Must("POST", "/api/bindings/%2F/e/super/q/s", `{"routing_key":"p7"}`)
+		equal(c, partitions(), fmt.Sprint(names))
 		c.refused(a.named(frame.DeleteSuperStream, "amq.direct"), frame.NoStream)
 		c.ok(a.named(frame.DeleteSuperStream, "super"))
 		equal(c, c.Leader().Machine().Totals().Queues, 2)
