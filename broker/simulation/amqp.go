@@ -12,8 +12,8 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/history/mqttcheck"
-	"github.com/warrenmq/warren/broker/history/streamcheck"
 	"github.com/warrenmq/warren/broker/internal/test/nativecheck"
+	"github.com/warrenmq/warren/broker/internal/test/streamcheck"
 	"github.com/warrenmq/warren/fsm"
 )
 

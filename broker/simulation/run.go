@@ -11,8 +11,8 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/history/mqttcheck"
-	"github.com/warrenmq/warren/broker/history/streamcheck"
 	"github.com/warrenmq/warren/broker/internal/test/nativecheck"
+	"github.com/warrenmq/warren/broker/internal/test/streamcheck"
 )
 
 // Timeouts of a run's phases and the polling interval, in virtual time.
@@ -203,7 +203,7 @@ func Run(c *Cluster, seed uint64, duration time.Duration) (r Report) {
 	if n.amqp != nil {
 		r.amqp = n.amqp.judge(amqpResult)
 		r.mqtt = mqttReport{mqttResult.Counts, n.amqp.judge(amqpcheck.Result{Connections: mqttResult.Connections}).Survived}
-		r.stream = streamReport{streamResult.Counts, n.amqp.judge(amqpcheck.Result{Connections: streamResult.Connections}).Survived}
+		r.stream = streamReport{streamResult.Counts, n.amqp.judge(amqpcheck.Result{Connections: amqpcheck.StreamProtocolConnections(streamResult)}).Survived}
 	}
 	if n.native != nil {
 		r.native = n.native.Check(c.timeline.forNative(c.Names(), start))

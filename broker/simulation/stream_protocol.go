@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
-	"github.com/warrenmq/warren/broker/history/streamcheck"
+	"github.com/warrenmq/warren/broker/internal/test/streamcheck"
 )
 
 const (

@@ -15,7 +15,6 @@ import (
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/history/mqttcheck"
-	"github.com/warrenmq/warren/broker/history/streamcheck"
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/tools/chaos/clients"
 	"github.com/warrenmq/warren/cmd/internal/tools/driver"
@@ -45,13 +44,13 @@ type run struct {
 	*workload
 	cluster        *cluster
 	injector       *injector
-	native         *clients.Native           // also an element of protocols
-	resumable      *amqpcheck.Workload       // nil unless connections must survive leader changes
-	mqtt           *mqttcheck.Workload       // nil unless the cluster serves MQTT
-	streamProtocol *streamcheck.Workload     // nil unless it serves the stream protocol
-	resuming       *amqpcheck.NativeWorkload // nil unless native sessions must survive leader changes
-	survival       *Survival                 // the result of resumable
-	temporary      bool                      // Dir is removed at the end, unless the run failed
+	native         *clients.Native                   // also an element of protocols
+	resumable      *amqpcheck.Workload               // nil unless connections must survive leader changes
+	mqtt           *mqttcheck.Workload               // nil unless the cluster serves MQTT
+	streamProtocol *amqpcheck.StreamProtocolWorkload // nil unless it serves the stream protocol
+	resuming       *amqpcheck.NativeWorkload         // nil unless native sessions must survive leader changes
+	survival       *Survival                         // the result of resumable
+	temporary      bool                              // Dir is removed at the end, unless the run failed
 	historyFile    *historyFile
 	begin          time.Time
 	logMu          sync.Mutex // serializes writes to Log

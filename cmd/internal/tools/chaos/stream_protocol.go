@@ -6,20 +6,19 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history/amqpcheck"
-	"github.com/warrenmq/warren/broker/history/streamcheck"
 	"github.com/warrenmq/warren/fsm"
 )
 
 // startStreamProtocol returns nil if the cluster cannot reach fsm.LevelStreamProtocol. Otherwise the
 // caller must stop the workload.
-func (r *run) startStreamProtocol(ctx context.Context) (*streamcheck.Workload, error) {
+func (r *run) startStreamProtocol(ctx context.Context) (*amqpcheck.StreamProtocolWorkload, error) {
 	if ok, err := r.cluster.awaitFeatureLevel(ctx, fsm.LevelStreamProtocol); err != nil || !ok {
 		return nil, err
 	}
 	user, password := r.cluster.access.Credentials()
 	pace := min(max(50/r.Rate, 0.005), 0.25) // seconds; 50 ms at the default rate
-	return streamcheck.Start(ctx, streamcheck.Config{Nodes: len(r.cluster.nodes), User: user, Password: password, Seed: r.Seed,
-		History: r.history, Pace: time.Duration(pace * float64(time.Second)), Patience: answerTimeout,
+	return amqpcheck.StartStreamProtocol(ctx, amqpcheck.StreamProtocolConfig{Nodes: len(r.cluster.nodes), User: user, Password: password,
+		Seed: r.Seed, History: r.history, Pace: time.Duration(pace * float64(time.Second)), Patience: answerTimeout,
 		Dial: func(ctx context.Context, _ string, node int) (net.Conn, error) {
 			reach := r.cluster.net.Reach(node)
 			return r.cluster.dialEither(ctx, reach.Stream, reach.Streams)
@@ -35,5 +34,5 @@ func (r *run) finishStreamProtocol() []amqpcheck.Connection {
 	result := r.streamProtocol.Finish()
 	r.logf("stream protocol: checked %d messages, %d repeated publishes and %d activations in a group; faults repeated %d deliveries",
 		result.Messages, result.Resent, result.Handovers, result.Repeated)
-	return result.Connections
+	return amqpcheck.StreamProtocolConnections(result)
 }

@@ -4,12 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
-	"github.com/warrenmq/warren/broker/history/amqpcheck"
 )
 
 func TestLedgerFindsEachFault(t *testing.T) {
-	orderly, forced := &amqpcheck.Connection{Client: "a"}, &amqpcheck.Connection{Forced: true}
+	orderly, forced := &Connection{Client: "a"}, &Connection{Forced: true}
 	correct := []string{"p 1 0", "q 1 0", "p 2 0", "p 2 1", "p 2 2"}
 	for name, c := range map[string]struct {
 		bodies []string

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/internal/frontend/replica"
 	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
 	"github.com/warrenmq/warren/broker/internal/test/streamtest"
@@ -28,7 +27,7 @@ type client struct {
 // conn is one connection of a client.
 type conn struct {
 	*streamtest.Conn
-	record amqpcheck.Connection
+	record Connection
 	move   <-chan time.Time // when the client wants another node
 }
 
@@ -43,7 +42,7 @@ func (c *client) run(consumes bool, serve func(*conn) (done bool, err error)) {
 func (c *client) attempt(consumes bool, serve func(*conn) (bool, error)) (done bool) {
 	config := &c.w.config
 	c.attempts++
-	n := &conn{record: amqpcheck.Connection{Client: fmt.Sprint(c.name, "-", c.attempts), Node: c.node, Consumes: consumes,
+	n := &conn{record: Connection{Client: fmt.Sprint(c.name, "-", c.attempts), Node: c.node, Consumes: consumes,
 		Dialed: time.Now(), Served: time.Now()}}
 	ctx, cancel := context.WithTimeout(c.w.running, time.Second)
 	defer cancel()
@@ -67,7 +66,7 @@ func (c *client) attempt(consumes bool, serve func(*conn) (bool, error)) (done b
 }
 
 // ended records the end of a connection, which was orderly if err is nil.
-func (c *client) ended(r *amqpcheck.Connection, err error) {
+func (c *client) ended(r *Connection, err error) {
 	r.Ended, r.Forced, r.Text = time.Now(), err != nil, fmt.Sprint(err)
 	c.w.config.History.Note("%s ended: %v", r.Client, err)
 	closed, told := errors.AsType[*streamtest.Closed](err)

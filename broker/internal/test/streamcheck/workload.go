@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/history"
-	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
 	"github.com/warrenmq/warren/broker/internal/test/streamtest"
+	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 const (
@@ -50,9 +50,18 @@ type Counts struct {
 // Result describes a finished workload.
 type Result struct {
 	Counts
-	// Connections has the form of AMQP's, because the same faults justify closing them. It leaves out
-	// those that a node has closed because it was behind.
-	Connections []amqpcheck.Connection
+	// Connections leaves out those that a node has closed because it was behind.
+	Connections []Connection
+}
+
+// Connection describes a connection that has ended. It has the fields of amqpcheck.Connection.
+type Connection struct {
+	Client                        string
+	Node                          int
+	Dialed, Opened, Ended, Served time.Time
+	Consumes, Forced              bool
+	Code                          amqp091.Code
+	Text                          string
 }
 
 // Workload is a set of running clients.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/warrenmq/warren/broker/history/amqpcheck"
 	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
 	"github.com/warrenmq/warren/broker/internal/test/streamtest"
 )
@@ -86,7 +85,7 @@ func (p *publisher) send(c *conn, from, to uint64, sentAt []time.Time) []time.Ti
 }
 
 // receive records a chunk that must start at next, and advances next. member is nil outside the group.
-func (c *client) receive(n *conn, e streamtest.Event, next *uint64, member *amqpcheck.Connection) error {
+func (c *client) receive(n *conn, e streamtest.Event, next *uint64, member *Connection) error {
 	if e.Key != frame.Deliver || e.First != *next {
 		return fmt.Errorf("%w: got command %d with offset %d of %s, want a chunk at %d", errWrong, e.Key, e.First, streams[e.ID], *next)
 	}

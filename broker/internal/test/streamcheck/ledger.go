@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-
-	"github.com/warrenmq/warren/broker/history/amqpcheck"
 )
 
 // ledger holds what the clients have observed. It is safe for concurrent use.
@@ -14,13 +12,13 @@ type ledger struct {
 
 	mu          sync.Mutex
 	partitions  [partitions]partition
-	connections []amqpcheck.Connection
+	connections []Connection
 }
 
 type partition struct {
-	bodies    []string                  // by offset
-	receivers [][]*amqpcheck.Connection // the group's members, by offset
-	confirmed map[string]uint64         // the highest ID, by publisher
+	bodies    []string          // by offset
+	receivers [][]*Connection   // the group's members, by offset
+	confirmed map[string]uint64 // the highest ID, by publisher
 }
 
 // entrySize returns the number of messages in a publisher's entry.
@@ -41,7 +39,7 @@ func (l *ledger) confirm(partition int, publisher string, id uint64) {
 }
 
 // receive records a delivery. member is nil outside the group.
-func (l *ledger) receive(partition int, offset uint64, body string, member *amqpcheck.Connection) {
+func (l *ledger) receive(partition int, offset uint64, body string, member *Connection) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := &l.partitions[partition]
@@ -58,7 +56,7 @@ func (l *ledger) receive(partition int, offset uint64, body string, member *amqp
 }
 
 // ended records a connection that has ended.
-func (l *ledger) ended(c amqpcheck.Connection) {
+func (l *ledger) ended(c Connection) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.connections = append(l.connections, c)

@@ -1,6 +1,5 @@
 // Package streamcheck runs clients of the binary stream protocol against a cluster under faults, and
-// checks what they observe. The simulation and chaos runs share it. It is exported for Warren's own use.
-// Applications use client and broker/server.
+// checks what they observe. The simulation and chaos runs share it.
 //
 // Named publishers write messages and sub-batches to the partitions of a super stream. After a
 // reconnect, they repeat every entry without a confirm. A group reads the super stream and stores its
