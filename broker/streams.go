@@ -148,7 +148,8 @@ func (s *Session) Cursors(ctx context.Context, stream string) ([]CursorState, er
 
 // ResetCursor moves a cursor of a stream, or creates it, and returns its state. position is first,
 // last, next, an offset, an RFC 3339 time or an interval such as 90m. A cursor that has consumers is
-// refused with ResourceLocked.
+// refused with ResourceLocked. No cursor is created with the name of a stored offset, because the caller
+// would mistake that for a reset of the offset.
 func (s *Session) ResetCursor(ctx context.Context, stream, name, position string) (_ CursorState, created bool, err error) {
 	defer s.auditCursor("cursor.reset", stream, name, &err, slog.String("position", position))
 	d, err := s.findStream(ctx, stream)
@@ -160,6 +161,13 @@ func (s *Session) ResetCursor(ctx context.Context, stream, name, position string
 		return CursorState{}, false, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - invalid position %.40q: %v", position, err)
 	}
 	number := d.Queue().Number
+	if _, exists := s.machine.Cursor(number, name); !exists {
+		if _, stored := s.machine.StreamName(number, fsm.OffsetName, name); stored {
+			return CursorState{}, false, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - '%s' of stream '%s' in vhost '%s' "+
+				"is a stored offset of the stream protocol, not a cursor; its application can store another offset, "+
+				"and 'warren cursors delete --offsets' deletes it", name, stream, s.Vhost.Name)
+		}
+	}
 	release, err := s.reserve(fsm.PutCursor{Queue: number, Name: name})
 	if err != nil {
 		return CursorState{}, false, err

@@ -92,3 +92,20 @@ func TestInvalidRequestsForStreamNamesChangeNothing(t *testing.T) {
 		})
 	})
 }
+
+func TestResettingACursorDoesNotPassForResettingAnOffset(t *testing.T) {
+	observe(t, func(t *testing.T, o observed) {
+		const toFirst = `{"offset":"first"}`
+		o.api.Must("PUT", streamPath, streamBody)
+		o.api.Must("PUT", streamPath+"/cursors/both", toFirst)
+		o.storeName("/", "s", fsm.OffsetName, "both", 7)
+		o.storeName("/", "s", fsm.OffsetName, "stored", 7)
+		o.stepsThroughFollower([]step{
+			{"PUT", streamPath + "/cursors/stored", toFirst, 400, "is a stored offset"},
+			{"GET", streamPath + "/cursors/stored", "", 404, ""},
+			{"PUT", streamPath + "/cursors/both", toFirst, 200, ""},
+			{"DELETE", streamPath + "/offsets?name=stored", "", 204, ""},
+			{"PUT", streamPath + "/cursors/stored", toFirst, 201, ""},
+		})
+	})
+}
