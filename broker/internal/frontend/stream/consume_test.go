@@ -80,7 +80,6 @@ func TestOffsetsAreReturnedExactly(t *testing.T) {
 		_, err := a.Query(frame.QueryOffset, "n", "s")
 		c.refused(err, frame.NoOffset)
 		for _, offset := range []uint64{0, 1<<64 - 1, 5} {
-			a.StoreOffset("n", "missing", 1)
 			a.StoreOffset("n", "s", offset)
 			equal(c, a.query(frame.QueryOffset, "n"), offset)
 		}
@@ -93,6 +92,18 @@ func TestOffsetsAreReturnedExactly(t *testing.T) {
 		equal(c, b.query(frame.QueryOffset, "1499"), 2999)
 		b.StoreOffset(strings.Repeat("n", 256), "s", 1)
 		b.expect("code 17: an offset was not stored")
+	})
+}
+
+func TestOffsetForAMissingStreamIsReported(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		c.api().Must("PUT", "/api/queues/%2F/queue", `{"durable":true}`)
+		for _, stream := range []string{"missing", "queue"} {
+			a.StoreOffset("n", stream, 1)
+			a.StoreOffset("n", "s", 2)
+			a.expect("dropped " + stream + " 6")
+			equal(c, a.query(frame.QueryOffset, "n"), 2)
+		}
 	})
 }
 

@@ -11,5 +11,6 @@
 // has a goroutine. Others exist while offsets are being stored, and while streams are being dropped.
 //
 // connection.turn serializes requests with the dropping of streams, and is held while waiting for the
-// leader. connection.mu is taken by callbacks of the holder, and is a leaf like offsetWriter.mu.
+// leader. connection.mu is taken by callbacks of the holder, and precedes only the output buffer's lock.
+// offsetWriter.mu is a leaf.
 package stream

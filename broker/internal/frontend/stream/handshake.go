@@ -146,7 +146,7 @@ func (n *connection) open(r *frame.Request) (err error) {
 	} else if err != nil {
 		return err
 	}
-	n.offsets.start(n.Conn, n.channel, n.offsetRefused)
+	n.offsets.start(n.Conn, n.channel, n.offsetLacksStream)
 	n.channel.EnableConfirms()
 	n.reader.Max = maxFrame
 	n.answer(r, frame.OK, func(f frame.Builder) frame.Builder {

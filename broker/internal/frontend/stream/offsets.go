@@ -17,7 +17,7 @@ const maxWaitingOffsets = 1024
 type offsetWriter struct {
 	conn    *frontend.Conn
 	channel *frontend.Channel
-	refused func(*refusal) // must not block
+	missing func(stream string, r *refusal) // must not block
 
 	mu      sync.Mutex
 	waiting *offsetBatch // nil if there is none
@@ -30,14 +30,14 @@ type offsetBatch struct {
 	done    chan struct{}
 }
 
-func (w *offsetWriter) start(conn *frontend.Conn, channel *frontend.Channel, refused func(*refusal)) {
-	w.conn, w.channel, w.refused = conn, channel, refused
+func (w *offsetWriter) start(conn *frontend.Conn, channel *frontend.Channel, missing func(string, *refusal)) {
+	w.conn, w.channel, w.missing = conn, channel, missing
 }
 
 // store handles a StoreOffset. Only the reader calls it.
 func (w *offsetWriter) store(r *frame.Request) {
 	if err := checkReference(r.Reference); err != nil {
-		w.refuse(refusalOf(err))
+		w.refuse(r.Name, refusalOf(err))
 		return
 	}
 	w.mu.Lock()
@@ -70,9 +70,9 @@ func (w *offsetWriter) write(b *offsetBatch) {
 		if err != nil {
 			w.fail(err)
 		}
-		for _, o := range outcomes {
+		for i, o := range outcomes {
 			if r := refusalOf(outcomeError(o)); r != nil {
-				w.refuse(r)
+				w.refuse(list[i].Stream, r)
 			} else if o.Code != fsm.OK {
 				w.fail(outcomeError(o))
 			}
@@ -85,11 +85,11 @@ func (w *offsetWriter) write(b *offsetBatch) {
 	}
 }
 
-// refuse closes the connection, because a StoreOffset has no answer. A missing stream is only logged:
+// refuse closes the connection, because a StoreOffset has no answer. A missing stream is the exception:
 // consumers store their offsets as they close, also if the cause is the deletion of their stream.
-func (w *offsetWriter) refuse(r *refusal) {
+func (w *offsetWriter) refuse(stream string, r *refusal) {
 	if r.code == frame.NoStream {
-		w.refused(r)
+		w.missing(stream, r)
 	} else {
 		w.fail(refuse(r.code, "an offset was not stored: %s", r.reason))
 	}
@@ -132,4 +132,21 @@ func (w *offsetWriter) flush(ctx context.Context) error {
 	return nil
 }
 
-func (n *connection) offsetRefused(r *refusal) { n.warn("ignored an offset for a missing stream", r) }
+// offsetLacksStream tells the client that a stream is unavailable. If the connection still uses that name,
+// the stream is about to be dropped, which tells the client, or has been created again.
+func (n *connection) offsetLacksStream(stream string, r *refusal) {
+	n.warn("refused an offset for a missing stream", r)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, p := range n.publishers {
+		if p.stream.name == stream {
+			return
+		}
+	}
+	for _, s := range n.subscriptions {
+		if s.stream.name == stream {
+			return
+		}
+	}
+	n.reportUnavailable(stream) // with the lock, so that it precedes the answer to a new use of the name
+}

@@ -160,8 +160,12 @@ func (n *connection) drop(stream string) {
 		}
 	}
 	if found {
-		n.Out.Append(func(b []byte) []byte {
-			return frame.Begin(b, frame.MetadataUpdate).Code(frame.StreamUnavailable).Text(stream).End()
-		})
+		n.reportUnavailable(stream)
 	}
+}
+
+func (n *connection) reportUnavailable(stream string) {
+	n.Out.Append(func(b []byte) []byte {
+		return frame.Begin(b, frame.MetadataUpdate).Code(frame.StreamUnavailable).Text(stream).End()
+	})
 }
