@@ -227,6 +227,8 @@ func (a *attachment) runOnce(ctx context.Context, ch *attachedChannel, r *link.R
 		answer.Streams, err = s.queryStreams(ctx, r.Query)
 	case kind == link.QueryPartitions && r.Query != nil:
 		answer.SuperStream, err = s.queryPartitions(ctx, r.Name, r.Query)
+	case kind == link.CheckCreation && r.Creation != nil:
+		err = s.checkCreation(r.Creation)
 	case kind == link.StoreOffsets:
 		answer.Parts, err = s.storeOffsets(ctx, r.Offsets)
 	case ch == nil:

@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
@@ -14,7 +13,6 @@ import (
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/broker/internal/stats/traffic"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
 // This file serves the stream protocol, whose consumers read on their own nodes.
@@ -151,14 +149,15 @@ func (s *Session) queryStreams(ctx context.Context, q *link.StreamQuery) ([]link
 }
 
 // queryPartitions answers link.QueryPartitions.
-func (s *Session) queryPartitions(ctx context.Context, name string, q *link.StreamQuery) (*link.SuperStream, error) {
+func (s *Session) queryPartitions(ctx context.Context, name string, q *link.StreamQuery) (*streamarg.SuperStream, error) {
 	if err := permitAny(s.permit.Exchange, q.Needs, name); err != nil {
 		return nil, err
 	}
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}
-	super, err := superStream(s.machine, s.Vhost, name, q.Key)
+	super, r := streamarg.ReadSuperStream(s.machine, s.Vhost, name, q.Key)
+	err := resultError(r)
 	for i := 0; err == nil && i < len(super.Partitions); i++ {
 		err = permitAny(s.permit.Queue, q.Needs, super.Partitions[i].Stream)
 	}
@@ -168,39 +167,17 @@ func (s *Session) queryPartitions(ctx context.Context, name string, q *link.Stre
 	return super, nil
 }
 
-// superStream lists the streams that are bound to a direct exchange, with a key unless that is nil.
-func superStream(m *fsm.Machine, vhost fsm.VhostInfo, name string, key *string) (*link.SuperStream, error) {
-	e, found := m.Exchange(vhost.Number, name)
-	bindings := m.ListBindingsFrom(vhost.Number, name)
-	switch {
-	case !found:
-		return nil, errorf(fsm.NotFound, "NOT_FOUND - no super stream '%.255s' in vhost '%s'", name, vhost.Name)
-	case e.Type != "direct" || bindings.Len() > link.MaxPartitions:
-		return nil, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - exchange '%s' in vhost '%s' is not a super stream, "+
-			"which is direct and has at most %d bindings", name, vhost.Name, link.MaxPartitions)
+// checkCreation answers link.CheckCreation. The holder has checked the permissions.
+func (s *Session) checkCreation(c *streamarg.Creation) error {
+	growth, r := s.machine.CheckDeclarations(s.Vhost.Number, c.Name, c.Declarations(s.Vhost.Number))
+	if r.Code != fsm.OK {
+		return resultError(r)
 	}
-	super := new(link.SuperStream)
-	mark, _ := amqp091.Table(e.Arguments).Lookup(streamarg.SuperStreamArgument)
-	super.Marked, _ = mark.Bool()
-	for b := range bindings.Range(0, bindings.Len()) {
-		if b.Kind != fsm.ToQueue || key != nil && b.Key != *key {
-			continue
-		}
-		if q, ok := m.Queue(vhost.Number, b.Destination); ok && q.Stream() {
-			argument, _ := amqp091.Table(b.Arguments).Lookup(streamarg.PartitionOrderArgument)
-			order, ok := argument.Int()
-			if !ok {
-				order = -1
-			}
-			super.Partitions = append(super.Partitions, link.Partition{Stream: q.Name, Number: q.Number, Order: order})
-		}
+	release, err := s.reserveGrowth(growth, nil)
+	if err == nil {
+		release()
 	}
-	slices.SortStableFunc(super.Partitions, func(a, b link.Partition) int { return cmp.Compare(a.Order, b.Order) })
-	// A stream that is bound to receive copies would change the partition of every key.
-	if first := slices.IndexFunc(super.Partitions, func(p link.Partition) bool { return p.Order >= 0 }); key == nil && first > 0 {
-		super.Partitions = super.Partitions[first:]
-	}
-	return super, nil
+	return err
 }
 
 // storeOffsets answers link.StoreOffsets with an outcome for each offset.
@@ -230,13 +207,8 @@ func (s *Session) storeOffsets(ctx context.Context, offsets []link.StoredOffset)
 // joinRemote is Dispatcher.JoinRemote with the group that the consumer's arguments name.
 func (s *Session) joinRemote(ctx context.Context, c *consumer, arguments []byte, started func()) error {
 	group, exchange := streamarg.GroupOf(arguments)
-	remote := dispatch.Remote{Server: s.attachment.link.member.server, Group: group}
-	if super, err := superStream(s.machine, s.Vhost, exchange, nil); exchange != "" && err == nil {
-		stream := c.Dispatcher.Queue().Number
-		if at := slices.IndexFunc(super.Partitions, func(p link.Partition) bool { return p.Number == stream }); at >= 0 {
-			remote.Partition = uint32(at)
-		}
-	}
+	remote := dispatch.Remote{Server: s.attachment.link.member.server, Group: group,
+		Partition: streamarg.PartitionIndex(s.machine, s.Vhost, exchange, c.Dispatcher.Queue().Number)}
 	return c.Dispatcher.JoinRemote(ctx, &c.Consumer, remote, started)
 }
 

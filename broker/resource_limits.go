@@ -89,10 +89,6 @@ func (s *Session) countObject(o quota.Object, n int64) {
 // reserve counts the memory of what a command would create, or refuses it. The caller calls release
 // once the command is applied. A command that creates nothing is never refused.
 func (s *Session) reserve(c fsm.Command) (release func(), err error) {
-	growth := s.machine.Growth(c)
-	if growth == 0 {
-		return func() {}, nil
-	}
 	var arguments []byte
 	switch c := c.(type) {
 	case fsm.PutQueue:
@@ -101,6 +97,13 @@ func (s *Session) reserve(c fsm.Command) (release func(), err error) {
 		arguments = c.Arguments
 	case fsm.PutBinding:
 		arguments = c.Arguments
+	}
+	return s.reserveGrowth(s.machine.Growth(c), arguments)
+}
+
+func (s *Session) reserveGrowth(growth uint64, arguments []byte) (release func(), err error) {
+	if growth == 0 {
+		return func() {}, nil
 	}
 	usage, o := s.leadership.usage, quota.Declaration(growth, arguments)
 	if err := usage.Admit(s.quotaOwner(), o); err != nil {

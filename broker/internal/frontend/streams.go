@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/format/streamarg"
 	"github.com/warrenmq/warren/broker/internal/frontend/holder"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/fsm"
@@ -19,7 +20,6 @@ type StreamWatcher = holder.StreamWatcher
 type (
 	StreamQuery  = link.StreamQuery
 	StreamInfo   = link.StreamInfo
-	Partition    = link.Partition
 	StoredOffset = link.StoredOffset
 	ReadProgress = link.ReadProgress
 	Outcome      = link.Outcome
@@ -46,8 +46,13 @@ func (c *Channel) QueryStreams(ctx context.Context, q link.StreamQuery) ([]link.
 }
 
 // QueryPartitions describes a super stream.
-func (c *Channel) QueryPartitions(ctx context.Context, name string, q link.StreamQuery) (*link.SuperStream, error) {
+func (c *Channel) QueryPartitions(ctx context.Context, name string, q link.StreamQuery) (*streamarg.SuperStream, error) {
 	return holder.QueryPartitions(ctx, c.held(), name, q)
+}
+
+// CheckCreation fails if a part of a super stream would be refused.
+func (c *Channel) CheckCreation(ctx context.Context, creation *streamarg.Creation) error {
+	return holder.CheckCreation(ctx, c.held(), creation)
 }
 
 // StoreOffsets stores offsets, and returns the outcome of each.

@@ -26,12 +26,6 @@ func GroupOf(arguments amqp091.Table) (group, superStream string) {
 	return text(NameProperty), text(SuperStreamProperty)
 }
 
-// The arguments that mark the exchange of a super stream, and that order its bindings.
-const (
-	SuperStreamArgument    = "x-super-stream"
-	PartitionOrderArgument = "x-stream-partition-order"
-)
-
 // OffsetType is how the stream protocol says where to start reading.
 type OffsetType uint16
 

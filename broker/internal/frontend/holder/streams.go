@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/format/streamarg"
 	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -50,12 +51,17 @@ func QueryStreams(ctx context.Context, ch *Channel, q link.StreamQuery) ([]link.
 }
 
 // QueryPartitions describes a super stream.
-func QueryPartitions(ctx context.Context, ch *Channel, name string, q link.StreamQuery) (*link.SuperStream, error) {
+func QueryPartitions(ctx context.Context, ch *Channel, name string, q link.StreamQuery) (*streamarg.SuperStream, error) {
 	a, err := ch.request(ctx, link.Request{Kind: link.QueryPartitions, Name: name, Query: &q})
 	if err != nil {
 		return nil, err
 	}
 	return a.SuperStream, nil
+}
+
+// CheckCreation fails if the leader would now refuse a part of a super stream, except for a permission.
+func CheckCreation(ctx context.Context, ch *Channel, c *streamarg.Creation) error {
+	return ch.do(ctx, link.Request{Kind: link.CheckCreation, Creation: c})
 }
 
 // StoreOffsets stores offsets, and returns the outcome of each.

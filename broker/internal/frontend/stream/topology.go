@@ -132,16 +132,19 @@ func (n *connection) createSuperStream(ctx context.Context, r *frame.Request) er
 	if err == nil {
 		err = n.checkCreation(ctx, r)
 	}
+	if err == nil { // removing parts after a refusal could break another client's creation of the same ones
+		err = n.channel.CheckCreation(ctx, &streamarg.Creation{Name: r.Name, Streams: r.Names, Keys: r.Keys, Arguments: arguments})
+	}
 	if err == nil {
 		err = each(ctx, len(r.Names), func(ctx context.Context, i int) error { return n.declareStream(ctx, r.Names[i], arguments) })
 	}
 	if err == nil {
-		mark, _ := amqp091.AppendField(nil, streamarg.SuperStreamArgument, true) // a bool cannot fail
-		err = n.channel.DeclareExchange(ctx, broker.Exchange{Name: r.Name, Kind: "direct", Durable: true, Arguments: mark})
+		err = n.channel.DeclareExchange(ctx, broker.Exchange{Name: r.Name, Kind: "direct", Durable: true,
+			Arguments: streamarg.ExchangeArguments()})
 	}
 	bind := func(ctx context.Context, i int) error {
-		order, _ := amqp091.AppendField(nil, streamarg.PartitionOrderArgument, int64(i)) // nor can a number
-		return n.channel.Bind(ctx, broker.Binding{Source: r.Name, Destination: r.Names[i], Key: r.Keys[i], Arguments: order})
+		return n.channel.Bind(ctx, broker.Binding{Source: r.Name, Destination: r.Names[i], Key: r.Keys[i],
+			Arguments: streamarg.BindingArguments(i)})
 	}
 	if err == nil {
 		err = each(ctx, len(r.Names)-1, func(ctx context.Context, i int) error { return bind(ctx, i+1) })
@@ -166,7 +169,7 @@ func (n *connection) checkCreation(ctx context.Context, r *frame.Request) error 
 		return refuse(frame.StreamExists, "the super stream exists")
 	case !super.Marked:
 		return refuse(frame.PreconditionFailed, "exchange %q exists, and is not a super stream", r.Name)
-	case slices.ContainsFunc(super.Partitions, func(p frontend.Partition) bool {
+	case slices.ContainsFunc(super.Partitions, func(p streamarg.Partition) bool {
 		return p.Order >= int64(len(r.Names)) || r.Names[p.Order] != p.Stream
 	}):
 		return refuse(frame.PreconditionFailed, "super stream %q is incomplete, and has other partitions; delete it first", r.Name)
@@ -195,7 +198,7 @@ func (n *connection) deleteSuperStream(ctx context.Context, r *frame.Request) er
 		return refuse(frame.NoStream, "exchange %q is not a super stream", r.Name)
 	}
 	// Nor is a stream that someone has bound to receive copies.
-	super.Partitions = slices.DeleteFunc(super.Partitions, func(p frontend.Partition) bool { return p.Order < 0 })
+	super.Partitions = slices.DeleteFunc(super.Partitions, func(p streamarg.Partition) bool { return p.Order < 0 })
 	err = each(ctx, len(super.Partitions), func(ctx context.Context, i int) error {
 		return n.channel.DeleteStream(ctx, super.Partitions[i].Stream, super.Partitions[i].Number)
 	})

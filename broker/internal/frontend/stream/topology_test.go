@@ -3,6 +3,7 @@ package stream_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
 )
@@ -42,9 +43,6 @@ func TestSuperStreams(t *testing.T) {
 			c.ok(err)
 			return fmt.Sprint(f.Texts(1))
 		}
-		c.api().Must("PUT", "/api/vhost-limits/%2F/max-bindings", `{"value":20}`)
-		c.refused(a.CreateSuperStream("super", names...), frame.PreconditionFailed)
-		c.api().Must("DELETE", "/api/vhost-limits/%2F/max-bindings", "")
 		c.ok(a.CreateSuperStream("super", names...))
 		c.refused(a.CreateSuperStream("super", append(names, "more")...), frame.StreamExists)
 		equal(c, partitions(), fmt.Sprint(names))
@@ -61,5 +59,74 @@ func TestSuperStreams(t *testing.T) {
 		c.ok(a.named(frame.DeleteSuperStream, "super"))
 		equal(c, c.Leader().Machine().Totals().Queues, 2)
 		c.refused(a.named(frame.Partitions, "super"), frame.NoStream)
+	})
+}
+
+func TestRefusedSuperStreamCreatesNothing(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		names := []string{"p0", "p1", "p2", "s"}
+		used := c.Leader().Machine().VhostSize(1).TopologyBytes
+		expectRefusal := func(reason string, last ...string) {
+			c.Helper()
+			c.refused(a.CreateSuperStream("super", append(names, last...)...), frame.PreconditionFailed)
+			if now := c.Leader().Machine().VhostSize(1).TopologyBytes; now != used {
+				c.Errorf("after the refusal for %q, the topology has %d bytes, want %d", reason, now, used)
+			}
+			pass(time.Minute) // the log has a rate limit
+			if c.log.Count("refused a request of a stream client", reason) == 0 {
+				c.Errorf("the log has no refusal for %q", reason)
+			}
+		}
+		c.ok(a.CreateSuperStream("super", names...))
+		needed := c.Leader().Machine().VhostSize(1).TopologyBytes
+		c.ok(a.named(frame.DeleteSuperStream, "super"))
+		c.ok(a.Create("s"))
+
+		limits := map[string]uint64{"max-queues": 4, "max-exchanges": 1, "max-bindings": 4, "max-topology-bytes": needed}
+		setLimit := func(name string, value uint64) {
+			c.api().Must("PUT", "/api/vhost-limits/%2F/"+name, fmt.Sprintf(`{"value":%d}`, value))
+		}
+		for name, enough := range limits {
+			setLimit(name, enough-1)
+			expectRefusal(name)
+			setLimit(name, enough)
+		}
+		c.ok(a.CreateSuperStream("super", names...))
+		c.ok(a.named(frame.DeleteSuperStream, "super"))
+		for name := range limits {
+			c.api().Must("DELETE", "/api/vhost-limits/%2F/"+name, "")
+		}
+
+		c.api().Must("PUT", "/api/queues/%2F/queue", `{"durable":true}`)
+		c.ok(a.Create("aging", "max-age", "1h"))
+		used = c.Leader().Machine().VhostSize(1).TopologyBytes
+		expectRefusal("x-queue-type", "queue")
+		expectRefusal("x-max-age", "aging")
+	})
+}
+
+func TestRepetitionCompletesAnInterruptedSuperStream(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		c.ok(a.Create("p1"))
+		c.api().Must("PUT", "/api/exchanges/%2F/super", `{"type":"direct","durable":true,"arguments":{"x-super-stream":true}}`)
+		c.api().Must("POST", "/api/bindings/%2F/e/super/q/p1", `{"routing_key":"p1","arguments":{"x-stream-partition-order":1}}`)
+		c.api().Must("PUT", "/api/vhost-limits/%2F/max-bindings", `{"value":3}`)
+		c.refused(a.CreateSuperStream("super", "p0", "other"), frame.PreconditionFailed)
+		c.ok(a.CreateSuperStream("super", "p0", "p1", "p2"))
+		f, err := a.Named(frame.Partitions, "super")
+		c.ok(err)
+		equal(c, fmt.Sprint(f.Texts(1)), "[p0 p1 p2]")
+	})
+}
+
+func TestLargestSuperStream(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		var names []string
+		for i := range 1000 {
+			names = append(names, fmt.Sprintf("%0255d", i))
+		}
+		c.refused(a.CreateSuperStream("super", append(names, "more")...), frame.PreconditionFailed)
+		c.ok(a.CreateSuperStream("super", names...))
+		equal(c, c.Leader().Machine().Totals().Queues, 1001)
 	})
 }

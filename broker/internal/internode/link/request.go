@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/format/streamarg"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -48,6 +49,7 @@ const (
 	QueryStreams    // Query
 	QueryPartitions // Name, Query
 	StoreOffsets    // Offsets; answered with Parts
+	CheckCreation   // Creation
 )
 
 // HasReceipt reports whether the request writes a command that must not be repeated. Other requests
@@ -85,6 +87,7 @@ type Request struct {
 	MQTT        *MQTTCommand
 	Query       *StreamQuery
 	Offsets     []StoredOffset
+	Creation    *streamarg.Creation
 
 	// These fields help to select the vhost of an MQTT login. Older nodes send neither.
 	DefaultVhost string   // of the client's node
@@ -127,7 +130,7 @@ type Answer struct {
 	MQTT         *fsm.MQTTSessionInfo
 	Bindings     [][]byte // the arguments of each
 	Streams      []StreamInfo
-	SuperStream  *SuperStream
+	SuperStream  *streamarg.SuperStream
 }
 
 // QueueDetails answers DescribeQueue, together with Answer.Count and Answer.Consumers.

@@ -8,11 +8,8 @@ import (
 
 // This file holds the messages for the stream protocol, which need fsm.LevelStreamProtocol.
 
-// Limits of one request or answer.
-const (
-	MaxStreamsQueried = 1024
-	MaxPartitions     = 16_384 // bindings of a super stream's exchange
-)
+// MaxStreamsQueried limits the names in a StreamQuery.
+const MaxStreamsQueried = 1024
 
 // StreamQuery is the argument of QueryStreams and QueryPartitions. Their answers reflect everything that
 // was confirmed to any client, and the session's earlier operations.
@@ -35,19 +32,6 @@ type StreamInfo struct {
 	Number             uint64
 	First, Next, Start uint64  // sequences
 	LastID, Offset     *uint64 // of StreamQuery.Reference; nil if there is none
-}
-
-// SuperStream answers QueryPartitions.
-type SuperStream struct {
-	Marked     bool        // the exchange has streamarg.SuperStreamArgument
-	Partitions []Partition // by Order
-}
-
-// Partition is a stream that is bound to the exchange of a super stream.
-type Partition struct {
-	Stream string
-	Number uint64
-	Order  int64 // -1 if the binding has none
 }
 
 // StoredOffset is an offset for StoreOffsets.
