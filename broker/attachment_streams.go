@@ -228,6 +228,9 @@ func (ch *Channel) noteProgress(kind link.NoticeKind, p *link.ReadProgress) {
 	c.Dispatcher.Meter().Add(traffic.DeliverNoAck, int(p.Delivered))
 	ch.meter.Add(traffic.DeliverNoAck, int(p.Delivered))
 	ch.session.stats.deliveries.Add(p.Delivered)
+	if t := ch.session.leadership.tracing; t.Active() && p.Delivered > 0 {
+		t.DeliveredLocally(ch.session.traced, c.tag, tracedPlace(c.Dispatcher), p.Delivered, p.Next-1)
+	}
 }
 
 // commitNotifier is a Node that can tell a follower of a commit at once.

@@ -127,3 +127,18 @@ func TestTraceShowsDuplicatesAndRefusals(t *testing.T) {
 		}, "directly", "stored", "directly", "duplicate", "its publisher does not exist")
 	})
 }
+
+func TestTraceCountsDeliveries(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		c.write("s", "red:a", "blue:b", "red:c", "blue:d")
+		read := func() {
+			c.ok(a.Subscribe(0, "s", first, 10, "filter.0", "red"))
+			a.receive(2)
+			c.ok(a.Unsubscribe(0))
+		}
+		webtest.ExpectTrace(c.T, c.Leader().Broker(), broker.FollowQuery{}, read, "delivered /: over the stream protocol")
+		webtest.ExpectTrace(c.T, c.Leader().Broker(), broker.FollowQuery{Queue: "other"}, read)
+		webtest.ExpectTrace(c.T, c.Leader().Broker(), broker.FollowQuery{MatchesKey: func(string) bool { return true }}, read,
+			"gap /: earlier messages in 's' are being delivered")
+	})
+}

@@ -53,7 +53,7 @@ type recordBuilder struct {
 func (b *recordBuilder) handle(s *step) {
 	b.mayReadContent = s.Message != nil && b.viewer.mayReadContent(s)
 	switch {
-	case s.Event == delivered:
+	case s.Event == delivered && s.Message != nil:
 		b.delivered(s)
 	case s.Event == discarded:
 		b.discarded(s)
@@ -247,7 +247,7 @@ func (b *recordBuilder) changed(s *step) {
 		r.Exchange = auth.ExchangeName(s.Place.Name)
 	}
 	if !b.query.needsContent() {
-		r.Count, r.Client, r.Reason = s.Count-followed, s.client, s.Reason
+		r.Count, r.Client, r.Consumer, r.Reason = s.Count-followed, s.client, s.consumer, s.Reason
 		b.emit(r)
 		return
 	}

@@ -98,6 +98,15 @@ func (h *Hub) Delivered(to *Client, consumer string, queue fsm.MessagePlace, m *
 	}
 }
 
+// DeliveredLocally reports the messages that a consumer's own node has sent since the last call, of which
+// the leader knows only their number and the last sequence that the node has read.
+func (h *Hub) DeliveredLocally(to *Client, consumer string, stream fsm.MessagePlace, count, last uint64) {
+	if h.wants(to, nil) {
+		h.report([2]uint64{}, step{client: to, consumer: consumer, MessageStep: fsm.MessageStep{Event: delivered, Place: stream,
+			Runs: []fsm.Run{{From: 1, To: last}}, Count: count, Reason: "over the stream protocol"}})
+	}
+}
+
 // Explain precedes a settlement that the broker makes for a client. Unless that requeues the messages,
 // they count as dropped.
 func (h *Hub) Explain(of *Client, queue uint64, runs []fsm.Run, reason string) {

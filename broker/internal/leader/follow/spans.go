@@ -92,7 +92,7 @@ func (b *spanBuilder) continues(s *step, e *entry) bool {
 
 func (b *spanBuilder) handle(s *step) {
 	switch {
-	case s.Event == delivered:
+	case s.Event == delivered && s.Message != nil:
 		b.delivered(s)
 	case s.Message != nil:
 		b.routed(s)
