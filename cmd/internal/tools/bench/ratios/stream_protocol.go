@@ -46,6 +46,9 @@ func measureStreamProtocol(ctx context.Context, s settings, t *table) error {
 			return err
 		}
 		r := &streamRound{cluster: c, table: t, duration: s.duration, leaderNode: leader, follower: (leader + 1) % systems.Size}
+		if s.sizes != nil {
+			return r.runSizes(ctx, s.sizes, s.messages)
+		}
 		return r.run(ctx, s.messages)
 	})
 }
@@ -114,6 +117,22 @@ func (r *streamRound) run(ctx context.Context, limit int) error {
 	if err == nil && r.name != rabbitMQ {
 		err = r.tenTimes(ctx, r.streams[0].name, counts[0])
 	}
+	return cmp.Or(err, r.deleteStreams(ctx))
+}
+
+// runSizes only publishes and replays, with about 300 MB of each size unless limit gives the messages.
+func (r *streamRound) runSizes(ctx context.Context, sizes []int, limit int) error {
+	for _, size := range sizes {
+		w := streamWorkload{name: fmt.Sprint(size, " B"), perFrame: min(100, max(1, maxStreamFrame/2/(size+1))), size: size, window: 100}
+		w.count = cmp.Or(limit, 300<<20/(size+50)) / w.perFrame * w.perFrame
+		if err := r.publishAndReplay(ctx, w); err != nil {
+			return fmt.Errorf("%s: %w", w.name, err)
+		}
+	}
+	return r.deleteStreams(ctx)
+}
+
+func (r *streamRound) deleteStreams(ctx context.Context) (err error) {
 	for _, st := range r.streams {
 		err = cmp.Or(err, st.delete(ctx))
 	}
