@@ -120,7 +120,8 @@ func (s *state) applyNext(d *command.Decoder, ring *hashRing) (Result, error) {
 		}
 		return s.applySettle(&s.settle), nil
 	default:
-		if op != OpSteps && op != OpMark && op != OpMarkRuns && op != OpClaim { // these consist of numbers
+		// These consist of numbers, or pass what they store through Entries.Complete.
+		if op != OpSteps && op != OpMark && op != OpMarkRuns && op != OpClaim && op != OpAppendToStream {
 			s.entry.bodies.Retain()
 		}
 		c, err := d.Command(op)

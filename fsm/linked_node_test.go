@@ -33,6 +33,7 @@ type loggedNode struct {
 	index     uint64 // of the last durable entry
 	cache     bool
 	space     int64 // for compaction on a nearly full disk; 0 for an empty disk
+	retained  bool  // the machine refers to the memory of the last entry
 }
 
 // openLogged restores the newest snapshot and replays the log.
@@ -101,6 +102,7 @@ func (n *loggedNode) applyLast() error {
 	}
 	l.Data = bytes.Clone(l.Data)
 	retained, err := raftFSM{n.Machine}.ApplyAt(&l, n.log.Locate(n.index), n.cache)
+	n.retained = retained
 	if !retained {
 		clear(l.Data)
 	}

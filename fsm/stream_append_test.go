@@ -2,9 +2,15 @@ package fsm
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 // appendOf returns a command with one entry for each body, from an ID on. "a+b" is a sub-batch.
@@ -91,4 +97,43 @@ func FuzzAppendStoresAllOrNothing(f *testing.F) {
 		}
 		w.is("stored", w.streamInfo(s).Next-1, uint64(messages))
 	})
+}
+
+// applyLast overwrites an entry that the machine has not retained, so a reference to it would show.
+func TestAppendsWithLargeBodiesReleaseTheirEntry(t *testing.T) {
+	s, n := newScript(feature.StreamProtocol, 3), mustOpenLogged(t, vfs.NewMem())
+	must(t, n.follow(s.entries))
+	stream, large := s.queues[2], strings.Repeat("x", msgstore.MinLoggedBody)
+	filtered := &AppendToStream{Queue: stream, Messages: 4}
+	for id, filter := range []string{"red", "red", "blue", ""} {
+		filtered.Entries = AppendStreamEntry(filtered.Entries, uint64(id), 1, []byte(filter))
+		filtered.Entries = append(binary.BigEndian.AppendUint32(filtered.Entries, uint32(len(large))), large...)
+	}
+	for _, c := range []struct {
+		name     string
+		command  *AppendToStream
+		retained bool
+	}{
+		{"a new publisher", appendOf(stream, "publisher", 0, large, large+"+"+large), false},
+		{"filter values", filtered, false},
+		{"a small body", appendOf(stream, "", 0, large, "small", large), true},
+	} {
+		s.add(c.command)
+		must(t, n.follow(s.entries))
+		if n.retained != c.retained {
+			t.Errorf("with %s, retained is %v, want %v", c.name, n.retained, c.retained)
+		}
+		must(t, s.check(n.Machine))
+	}
+	if _, found := n.StreamName(stream, PublisherName, "publisher"); !found {
+		t.Error("the publisher's name is missing")
+	}
+	for _, when := range []string{"before", "after"} {
+		var got, want StreamScan
+		must(t, errors.Join(n.ScanStream(stream, 1, 100, 1<<20, &got), s.model.ScanStream(stream, 1, 100, 1<<20, &want)))
+		if len(got.Messages) != 10 || !reflect.DeepEqual(got.Messages, want.Messages) {
+			t.Errorf("%s a snapshot, the scan of %d messages differs from the model", when, len(got.Messages))
+		}
+		must(t, n.snapshot())
+	}
 }

@@ -1,6 +1,7 @@
 package msgstore
 
 import (
+	"bytes"
 	"slices"
 	"unsafe"
 
@@ -29,12 +30,37 @@ const contentBytes = 160
 // Digest computes the value of c.Hash. It does not cover the sequence or delivery count, which the
 // queue adds.
 func (c *Content) Digest() uint64 {
-	h := digest.String(digest.String(digest.SeedMessage, c.Exchange), c.RoutingKey)
-	h = digest.Bytes(digest.Bytes(h, c.Properties), c.Body)
-	if c.Deaths != 0 {
-		h = digest.Mix(h, uint64(c.Deaths))
+	return finishDigest(startDigest(c.Exchange, c.RoutingKey, c.Properties), c.Body, c.ID, c.Deaths)
+}
+
+func startDigest(exchange, routingKey string, properties []byte) uint64 {
+	return digest.Bytes(digest.String(digest.String(digest.SeedMessage, exchange), routingKey), properties)
+}
+
+func finishDigest(start uint64, body []byte, id [2]uint64, deaths uint8) uint64 {
+	h := digest.Bytes(start, body)
+	if deaths != 0 {
+		h = digest.Mix(h, uint64(deaths))
 	}
-	return digest.Mix(digest.Mix(h, c.ID[0]), c.ID[1])
+	return digest.Mix(digest.Mix(h, id[0]), id[1])
+}
+
+// envelope is the part of a message that precedes its body, which consecutive messages often have in
+// common. The zero value matches no message.
+type envelope struct {
+	exchange, routingKey string
+	properties           []byte
+	start                uint64 // result of startDigest
+	valid                bool
+	copied               bool // the fields have their own memory
+}
+
+// set makes e the envelope with these fields, unless it is already. They must not change afterwards.
+func (e *envelope) set(exchange, routingKey string, properties []byte) {
+	if !e.valid || !bytes.Equal(e.properties, properties) || e.routingKey != routingKey || e.exchange != exchange {
+		*e = envelope{exchange: exchange, routingKey: routingKey, properties: properties, valid: true,
+			start: startDigest(exchange, routingKey, properties)}
+	}
 }
 
 // MemorySize returns the estimated bytes of memory that the content uses.
@@ -70,7 +96,10 @@ func (m *Message) content() *Content {
 func (c *Content) copyFields() {
 	b := make([]byte, 0, len(c.Exchange)+len(c.RoutingKey)+len(c.Properties)+len(c.Body))
 	b = append(append(b, c.Exchange...), c.RoutingKey...)
-	names := unsafe.String(unsafe.SliceData(b), len(b))
+	var names string // without a pointer if it is empty, which the garbage collector would follow
+	if len(b) > 0 {
+		names = unsafe.String(unsafe.SliceData(b), len(b))
+	}
 	c.Exchange, c.RoutingKey = names[:len(c.Exchange)], names[len(c.Exchange):]
 	b = append(b[len(b):], c.Properties...)
 	c.Properties, c.Body = slices.Clip(b), append(b[len(b):], c.Body...)

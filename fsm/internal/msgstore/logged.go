@@ -42,6 +42,7 @@ type Entries struct {
 	at      segment.Position
 	current *logEntry // nil until a body of data is detached
 	aliased bool
+	last    envelope // of the entry's latest message
 
 	cache  []*logEntry // oldest first
 	cached uint64      // bytes
@@ -61,7 +62,9 @@ func (e *Entries) Retain() { e.aliased = true }
 // Complete computes c.Hash. If the body is a large enough part of the current entry, it then
 // replaces the body with its position, and copies the other fields out of the entry.
 func (e *Entries) Complete(c *Content) {
-	c.Hash = c.Digest()
+	last := &e.last
+	last.set(c.Exchange, c.RoutingKey, c.Properties)
+	c.Hash = finishDigest(last.start, c.Body, c.ID, c.Deaths)
 	offset, inside := offsetIn(e.data, c.Body)
 	if len(c.Body) < MinLoggedBody || !inside || !e.InLog() {
 		e.aliased = true
@@ -71,7 +74,11 @@ func (e *Entries) Complete(c *Content) {
 		e.current = &logEntry{Position: e.at, index: e.index}
 	}
 	c.Body, c.logged = nil, loggedBody{e.current, uint32(offset), uint32(len(c.Body))}
-	c.copyFields()
+	if !last.copied {
+		c.copyFields()
+		last.exchange, last.routingKey, last.properties, last.copied = c.Exchange, c.RoutingKey, c.Properties, true
+	}
+	c.Exchange, c.RoutingKey, c.Properties = last.exchange, last.routingKey, last.properties
 }
 
 // offsetIn returns the offset of part in whole, if it is a subslice.
@@ -92,7 +99,7 @@ func (e *Entries) End(budget uint64) (retained bool) {
 	for e.cached > budget {
 		e.Evict(e.cache[0].index)
 	}
-	e.data, e.current = nil, nil
+	e.data, e.current, e.last = nil, nil, envelope{}
 	return e.aliased
 }
 
