@@ -227,16 +227,12 @@ func decodePayload(p []byte, r *Record, mayRefer bool) (size int, problem string
 	if exchange+key+properties > len(names) {
 		return 0, "record field lengths exceed the frame"
 	}
-	*r = Record{
-		Transient: p[1]&flagTransient != 0,
-		Expires:   expires,
-		Came:      arrival,
-		Priority:  priority,
-		Deaths:    deaths,
-		Sequence:  little.Uint64(p[10:]),
-		Hash:      little.Uint64(p[18:]),
-		ID:        [2]uint64{little.Uint64(p[26:]), little.Uint64(p[34:])},
-	}
+	// Each field is assigned, because the copy of a composite literal stalls the CPU.
+	r.Sequence, r.Hash = little.Uint64(p[10:]), little.Uint64(p[18:])
+	r.ID[0], r.ID[1] = little.Uint64(p[26:]), little.Uint64(p[34:])
+	r.Transient, r.Priority, r.Deaths = p[1]&flagTransient != 0, priority, deaths
+	r.Expires, r.Came = expires, arrival
+	r.Reference = Reference{}
 	r.Exchange, r.RoutingKey = aliasString(names[:exchange]), aliasString(names[exchange:exchange+key])
 	rest := names[exchange+key:]
 	r.Properties, r.Body = rest[:properties:properties], rest[properties:len(rest):len(rest)]

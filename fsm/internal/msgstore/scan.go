@@ -55,20 +55,30 @@ func (s *Scan) List(q *Queue, queue, from uint64, count, bytes int) (oversized i
 
 func (s *Scan) add(queue, sequence uint64, arrived int64, slot *slot) {
 	at, c := len(s.Messages), slot.content
-	s.Messages, s.identities = append(s.Messages, Scanned{}), append(s.identities, identity{hash: slot.hash})
-	m := &s.Messages[at]
-	m.Sequence, m.Arrived = sequence, arrived
+	m, known := grow(&s.Messages), grow(&s.identities)
+	m.Sequence, m.Arrived, known.hash = sequence, arrived, slot.hash
 	if c == nil {
-		s.records = append(s.records, fileRange{at, source{queue: queue, number: slot.file}, slot.extent()})
+		grow(&s.records).set(at, source{queue: queue, number: slot.file}, slot.extent())
 		return
 	}
 	m.Exchange, m.RoutingKey, m.Properties, m.Body = c.Exchange, c.RoutingKey, c.Properties, c.Body
 	if b := &c.logged; b.entry != nil {
 		if m.Body = b.cached(); m.Body == nil {
-			s.identities[at].id, s.identities[at].deaths = c.ID, c.Deaths
-			s.bodies = append(s.bodies, fileRange{at, source{log: b.entry.File}, extentAt(b.start(), b.length)})
+			known.id, known.deaths = c.ID, c.Deaths
+			grow(&s.bodies).set(at, source{log: b.entry.File}, extentAt(b.start(), b.length))
 		}
 	}
+}
+
+// grow adds an element that the caller must fill, and returns it. Appending a composite literal would
+// copy it through the stack, which stalls the CPU for longer than the rest of add takes.
+func grow[T any](list *[]T) *T {
+	*list = slices.Grow(*list, 1)[:len(*list)+1]
+	return &(*list)[len(*list)-1]
+}
+
+func (r *fileRange) set(load int, from source, e store.Extent) {
+	r.load, r.source, r.Extent = load, from, e
 }
 
 // Reset drops the references to the messages, which may keep whole log entries in memory.
@@ -94,18 +104,19 @@ func (s *Scan) Load(f *Files) error {
 		m.Exchange, m.RoutingKey, m.Properties, m.Body = r.Exchange, r.RoutingKey, r.Properties, r.Body
 		if ref := r.Reference; ref.Segment != 0 {
 			known.id, known.deaths = r.ID, r.Deaths
-			s.bodies = append(s.bodies, fileRange{at.load, source{queue: store.Segments, number: ref.Segment}, extentAt(ref.Offset, ref.Length)})
+			grow(&s.bodies).set(at.load, source{queue: store.Segments, number: ref.Segment}, extentAt(ref.Offset, ref.Length))
 		}
 		return nil
 	})
 	if err != nil {
 		return err
 	}
+	var e envelope
 	return readRanges(f.dir, s.bodies, s.allocate, func(at *fileRange, body []byte) error {
 		m, known := &s.Messages[at.load], &s.identities[at.load]
 		m.Body = body
-		c := Content{Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties, Body: body, ID: known.id, Deaths: known.deaths}
-		if c.Digest() != known.hash {
+		e.set(m.Exchange, m.RoutingKey, m.Properties)
+		if finishDigest(e.start, body, known.id, known.deaths) != known.hash {
 			return at.corruption(f.dir, bodyMismatch)
 		}
 		return nil
