@@ -28,9 +28,15 @@ const (
 	minCount, firstCount = 16, 64
 )
 
-// sizes keeps the messages of one read within one chunk of the stream protocol.
-var sizes = replay.Sizes{Count: 4096, Bytes: 120 << 10, PacedCount: 1024, PacedBytes: 120 << 10, MessageBytes: 30,
-	MaxExempt: 1 << 18}
+const (
+	chunkBytes = 120 << 10 // of a read whose messages fit in one chunk of the stream protocol
+	// replayChunks is how many chunks a replay reads at once, which saves system calls and wakeups. More
+	// would not fit in the CPU's cache.
+	replayChunks = 4
+)
+
+var sizes = replay.Sizes{Count: 4096, Bytes: replayChunks * chunkBytes, PacedCount: 1024, PacedBytes: chunkBytes,
+	MessageBytes: 30, MaxExempt: 1 << 18}
 
 var scans = sync.Pool{New: func() any { return new(fsm.StreamScan) }}
 
@@ -39,8 +45,8 @@ var ErrBehind = errors.New("this node has been more than 10 s behind the leader;
 
 // Sink receives the messages of a Reader, on the goroutine that runs it.
 type Sink interface {
-	// Ready reports whether the sink can take a message. After it has returned false, call Reader.Wake.
-	Ready() bool
+	// Capacity returns how many chunks the sink can take. After it has returned 0, call Reader.Wake.
+	Capacity() int
 	// Deliver handles the first of the messages, and returns how many those are, and how many of them it
 	// has sent. It may retain only a body above connio.LargeBody. last is the stream's last sequence.
 	Deliver(messages []fsm.ScannedMessage, last uint64) (handled, sent int)
@@ -144,7 +150,8 @@ func (r *Reader) report() {
 // step reads once. more is true if it should be called again at once.
 func (r *Reader) step(ctx context.Context) (more bool, w wait) {
 	s := r.streams
-	if !r.sink.Ready() {
+	chunks := r.sink.Capacity()
+	if chunks == 0 {
 		return false, wait{}
 	}
 	if s.env.SinceServed() > maxSilence {
@@ -156,9 +163,11 @@ func (r *Reader) step(ctx context.Context) (more bool, w wait) {
 	case plan.Count == 0:
 		return false, wait{messages: true, timeout: plan.Wait}
 	case plan.Replay:
+		plan.Bytes = min(plan.Bytes, min(chunks, replayChunks)*chunkBytes)
 		s.limits.InTurn(r.vhost, ctx.Done(), nil, func() { more, w = r.read(ctx, plan) })
 		return more, w
 	}
+	plan.Bytes = chunkBytes // the reads of live readers have no limit in common
 	return r.read(ctx, plan)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -198,8 +199,13 @@ func (n *connection) wakeSubscriptions() {
 	}
 }
 
-// Ready implements replica.Sink.
-func (s *subscription) Ready() bool { return s.credit.Load() > 0 && s.connection.Writable() }
+// Capacity implements replica.Sink.
+func (s *subscription) Capacity() int {
+	if credit := s.credit.Load(); credit > 0 && s.connection.Writable() {
+		return int(min(credit, math.MaxInt32))
+	}
+	return 0
+}
 
 // Progress implements replica.Sink.
 func (s *subscription) Progress(next, sent, missed uint64) {
