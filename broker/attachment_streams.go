@@ -185,6 +185,10 @@ func (s *Session) storeOffsets(ctx context.Context, offsets []link.StoredOffset)
 	outcomes, subs := make([]link.Outcome, len(offsets)), make([]proposer.Submission, 0, len(offsets))
 	for i, o := range offsets {
 		number, err := s.stream(o.Stream, auth.Read)
+		if err == nil && o.Number != 0 && o.Number != number {
+			err = errorf(fsm.NotFound, "NOT_FOUND - stream '%s' in vhost '%s' was deleted after the client had subscribed, "+
+				"and the offset does not belong to the new one", o.Stream, s.Vhost.Name)
+		}
 		c, release := fsm.StoreOffset{Queue: number, Name: o.Name, Offset: o.Offset}, func() {}
 		if err == nil {
 			release, err = s.reserve(c)

@@ -107,6 +107,65 @@ func TestOffsetForAMissingStreamIsReported(t *testing.T) {
 	})
 }
 
+// The offset would make the consumer skip the first messages of the new stream.
+func TestOffsetOfADeletedStreamDoesNotReachItsSuccessor(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		other := c.connect(c.Leader())
+		replace := func() {
+			c.ok(other.named(frame.Delete, "s"))
+			c.ok(other.Create("s"))
+		}
+		c.ok(a.Subscribe(0, "s", first, 1))
+		replace()
+		a.expect("dropped s 6")
+		c.refused(a.Unsubscribe(0), frame.NoSubscription)
+		a.StoreOffset("n", "s", 1000)
+		_, err := a.Query(frame.QueryOffset, "n", "s")
+		c.refused(err, frame.NoOffset)
+		a.expect()
+
+		c.ok(a.Subscribe(0, "s", first, 1))
+		a.StoreOffset("n", "s", 1)
+		equal(c, a.query(frame.QueryOffset, "n"), 1)
+
+		c.ok(a.Unsubscribe(0))
+		replace()
+		a.StoreOffset("n", "s", 2)
+		equal(c, a.query(frame.QueryOffset, "n"), 2)
+	})
+}
+
+func TestReplayKeepsToItsCreditAndTheChunkSize(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		var bodies []string
+		c.ok(a.DeclarePublisher(0, "", "s"))
+		for len(bodies) < 2000 {
+			var part []string
+			for i := range 100 {
+				part = append(part, fmt.Sprintf("%01100d", len(bodies)+i))
+			}
+			a.Publish(0, entries(0, strings.Join(part, "+"))...)
+			equal(c, a.next().Key, frame.PublishConfirm)
+			bodies = append(bodies, part...)
+		}
+		c.ok(a.Subscribe(0, "s", first, 0))
+		var got []string
+		for credit := 1; len(got) < len(bodies); credit++ {
+			a.Credit(0, uint16(credit))
+			for i := 0; i < credit && len(got) < len(bodies); i++ {
+				e := a.next()
+				equal(c, e.First, uint64(len(got)))
+				equal(c, len(e.Messages)*1104 <= 128<<10, true)
+				for _, m := range e.Messages {
+					got = append(got, string(m))
+				}
+			}
+			a.expect()
+		}
+		equal(c, strings.Join(got, " "), strings.Join(bodies, " "))
+	})
+}
+
 func TestOperatorsCloseKeepsTheLastOffsets(t *testing.T) {
 	run(t, func(c *cluster, a *client) {
 		rows, err := c.Leader().Broker().Connections()

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"context"
+	"maps"
 	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/frontend"
@@ -9,15 +10,20 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// maxWaitingOffsets is the number of offsets at which a connection stops reading.
-const maxWaitingOffsets = 1024
+const (
+	// maxWaitingOffsets is the number of offsets at which a connection stops reading.
+	maxWaitingOffsets = 1024
+	// maxBoundStreams is the number of streams at which offsetWriter.bind forgets the dropped ones.
+	maxBoundStreams = 512
+)
 
 // offsetWriter stores a connection's offsets, with one request at a time. Of those that wait for it,
 // only the last of each stream and name is stored. Safe for concurrent use.
 type offsetWriter struct {
 	conn    *frontend.Conn
 	channel *frontend.Channel
-	missing func(stream string, r *refusal) // must not block
+	missing func(frontend.StoredOffset, *refusal) // must not block
+	streams map[string]uint64                     // their numbers; see bind
 
 	mu      sync.Mutex
 	waiting *offsetBatch // nil if there is none
@@ -30,14 +36,30 @@ type offsetBatch struct {
 	done    chan struct{}
 }
 
-func (w *offsetWriter) start(conn *frontend.Conn, channel *frontend.Channel, missing func(string, *refusal)) {
+func (w *offsetWriter) start(conn *frontend.Conn, channel *frontend.Channel, missing func(frontend.StoredOffset, *refusal)) {
 	w.conn, w.channel, w.missing = conn, channel, missing
 }
 
+// bind makes later offsets under a stream's name belong to that stream, even after its deletion. Those
+// of a consumer that is still closing would otherwise make it skip messages of a new stream with the same
+// name. inUse reports whether a name has a subscription. Only the reader calls it.
+func (w *offsetWriter) bind(stream streamID, inUse func(name string) bool) {
+	if w.streams == nil {
+		w.streams = map[string]uint64{}
+	} else if len(w.streams) >= maxBoundStreams {
+		maps.DeleteFunc(w.streams, func(name string, _ uint64) bool { return !inUse(name) })
+	}
+	w.streams[stream.name] = stream.number
+}
+
+// unbind undoes bind. Only the reader calls it.
+func (w *offsetWriter) unbind(stream string) { delete(w.streams, stream) }
+
 // store handles a StoreOffset. Only the reader calls it.
 func (w *offsetWriter) store(r *frame.Request) {
+	o := frontend.StoredOffset{Stream: r.Name[:min(len(r.Name), fsm.MaxNameBytes+1)], Name: r.Reference, Number: w.streams[r.Name]}
 	if err := checkReference(r.Reference); err != nil {
-		w.refuse(r.Name, refusalOf(err))
+		w.refuse(o, refusalOf(err))
 		return
 	}
 	w.mu.Lock()
@@ -45,7 +67,7 @@ func (w *offsetWriter) store(r *frame.Request) {
 		w.waiting = &offsetBatch{map[frontend.StoredOffset]uint64{}, make(chan struct{})}
 	}
 	b := w.waiting
-	b.offsets[frontend.StoredOffset{Stream: r.Name[:min(len(r.Name), fsm.MaxNameBytes+1)], Name: r.Reference}] = r.Offset
+	b.offsets[o] = r.Offset
 	full := len(b.offsets) >= maxWaitingOffsets
 	if w.writing == nil {
 		w.writing, w.waiting = b, nil
@@ -72,7 +94,7 @@ func (w *offsetWriter) write(b *offsetBatch) {
 		}
 		for i, o := range outcomes {
 			if r := refusalOf(outcomeError(o)); r != nil {
-				w.refuse(list[i].Stream, r)
+				w.refuse(list[i], r)
 			} else if o.Code != fsm.OK {
 				w.fail(outcomeError(o))
 			}
@@ -87,9 +109,9 @@ func (w *offsetWriter) write(b *offsetBatch) {
 
 // refuse closes the connection, because a StoreOffset has no answer. A missing stream is the exception:
 // consumers store their offsets as they close, also if the cause is the deletion of their stream.
-func (w *offsetWriter) refuse(stream string, r *refusal) {
+func (w *offsetWriter) refuse(o frontend.StoredOffset, r *refusal) {
 	if r.code == frame.NoStream {
-		w.missing(stream, r)
+		w.missing(o, r)
 	} else {
 		w.fail(refuse(r.code, "an offset was not stored: %s", r.reason))
 	}
@@ -132,21 +154,17 @@ func (w *offsetWriter) flush(ctx context.Context) error {
 	return nil
 }
 
-// offsetLacksStream tells the client that a stream is unavailable. If the connection still uses that name,
-// the stream is about to be dropped, which tells the client, or has been created again.
-func (n *connection) offsetLacksStream(stream string, r *refusal) {
+// offsetLacksStream tells the client that a stream is unavailable, unless the end of a subscription or a
+// publisher does. A second update could end what the client has opened on a new stream of that name.
+func (n *connection) offsetLacksStream(o frontend.StoredOffset, r *refusal) {
 	n.warn("refused an offset for a missing stream", r)
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	inUse := o.Number != 0 || n.hasSubscription(o.Stream)
 	for _, p := range n.publishers {
-		if p.stream.name == stream {
-			return
-		}
+		inUse = inUse || p.stream.name == o.Stream
 	}
-	for _, s := range n.subscriptions {
-		if s.stream.name == stream {
-			return
-		}
+	if !inUse {
+		n.reportUnavailable(o.Stream) // with the lock, so that it precedes the answer to a new use of the name
 	}
-	n.reportUnavailable(stream) // with the lock, so that it precedes the answer to a new use of the name
 }

@@ -105,6 +105,7 @@ func (n *connection) subscribe(ctx context.Context, r *frame.Request) error {
 		_ = n.removeSubscription(ctx, s)
 		return err
 	}
+	n.offsets.bind(s.stream, n.hasSubscription)
 	n.answer(r, frame.OK, nil)
 	n.Go(func() {
 		defer close(s.done)
@@ -141,6 +142,9 @@ func (n *connection) unsubscribe(ctx context.Context, r *frame.Request) error {
 		return refuse(frame.NoSubscription, "the connection has no subscription with ID %d", r.ID)
 	}
 	err := n.removeSubscription(ctx, s)
+	if !n.hasSubscription(s.stream.name) {
+		n.offsets.unbind(s.stream.name)
+	}
 	if err == nil {
 		n.answer(r, frame.OK, nil)
 	}
@@ -177,6 +181,16 @@ func (n *connection) listSubscriptions() []*subscription {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return slices.Collect(maps.Values(n.subscriptions))
+}
+
+// hasSubscription needs the turn or mu.
+func (n *connection) hasSubscription(stream string) bool {
+	for _, s := range n.subscriptions {
+		if s.stream.name == stream {
+			return true
+		}
+	}
+	return false
 }
 
 // subscriptionWithTag returns nil if there is none.

@@ -37,6 +37,7 @@ type StreamInfo struct {
 // StoredOffset is an offset for StoreOffsets.
 type StoredOffset struct {
 	Stream, Name string
+	Number       uint64 // of the stream; 0 for whichever has the name
 	Offset       uint64
 }
 
