@@ -99,7 +99,7 @@ type bodyWriter struct {
 	file     *store.Writer // nil between two files
 }
 
-func (w *bodyWriter) write(_ *slot, r store.Record, err error) error {
+func (w *bodyWriter) write(_ *slot, r *store.Record, err error) error {
 	if _, corrupt := errors.AsType[*store.Damage](err); corrupt {
 		return nil // it is left to writeChunk
 	} else if err != nil {
@@ -131,24 +131,24 @@ func (w *bodyWriter) finish() error {
 	return err
 }
 
-// sharedRecord returns the record of a message whose body writeBodyFiles has stored. ok is false
+// setSharedRecord sets r to the record of a message whose body writeBodyFiles has stored. ok is false
 // for any other message, and if its previous record is unreadable.
-func (f *Files) sharedRecord(queue uint64, c *chunk, position int, s *slot) (r store.Record, ok bool) {
+func (f *Files) setSharedRecord(r *store.Record, queue uint64, c *chunk, position int, s *slot) (ok bool) {
 	b := f.segments.shared[s.hash]
 	if b.at.Segment == 0 {
-		return r, false
+		return false
 	}
 	if s.content != nil {
-		r = c.record(position, s, s.content)
+		c.setRecord(r, position, s, s.content)
 	} else {
 		at := s.extent()
 		frame, err := f.dir.Read(queue, s.file, at.From, at.To)
-		if err != nil || f.dir.Decode(frame, queue, s.file, at.From, c.first()+uint64(position), &r) != nil {
-			return r, false
+		if err != nil || f.dir.Decode(frame, queue, s.file, at.From, c.first()+uint64(position), r) != nil {
+			return false
 		}
 	}
 	r.Body, r.Reference = nil, b.at
-	return r, r.ID == b.id && r.Hash == s.hash && s.body == b.at.Length
+	return r.ID == b.id && r.Hash == s.hash && s.body == b.at.Length
 }
 
 // noteUsed records that the index refers to the segments of the locations.

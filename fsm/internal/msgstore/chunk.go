@@ -211,10 +211,12 @@ func (c *chunk) liveBetween(r Run) (total uint64) {
 	return total
 }
 
-// record returns the file record of the message at position, given its slot and its content.
-func (c *chunk) record(position int, s *slot, content *Content) store.Record {
-	return store.Record{Sequence: c.first() + uint64(position), Hash: s.hash, ID: content.ID,
-		Transient: s.state&slotTransient != 0, Deaths: content.Deaths, Priority: levelCode(s.state),
-		Came: c.arrivedAt(position), Expires: c.expiresAt(position), Exchange: content.Exchange,
-		RoutingKey: content.RoutingKey, Properties: content.Properties, Body: content.Body}
+// setRecord sets r to the file record of the message at position, given its slot and its content.
+// Returning a record would copy it, which is a notable part of a snapshot of small messages.
+func (c *chunk) setRecord(r *store.Record, position int, s *slot, content *Content) {
+	r.Sequence, r.Hash, r.ID = c.first()+uint64(position), s.hash, content.ID
+	r.Transient, r.Deaths, r.Priority = s.state&slotTransient != 0, content.Deaths, levelCode(s.state)
+	r.Came, r.Expires = c.arrivedAt(position), c.expiresAt(position)
+	r.Exchange, r.RoutingKey = content.Exchange, content.RoutingKey
+	r.Properties, r.Body, r.Reference = content.Properties, content.Body, store.Reference{}
 }

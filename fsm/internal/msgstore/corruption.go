@@ -136,7 +136,7 @@ func (q *Queue) RecordOf(sequence uint64) (ref RecordRef, ok bool) {
 	var cache SlotCache
 	c := q.chunks[where]
 	ref.slot = cache.slots(c)[position]
-	ref.record = c.record(position, &ref.slot, new(Content))
+	c.setRecord(&ref.record, position, &ref.slot, new(Content))
 	return ref, true
 }
 

@@ -94,7 +94,7 @@ func (w *groupWriter) flush() error {
 		r := store.Record{Hash: first.slot.hash, ID: c.ID, Deaths: c.Deaths, Exchange: c.Exchange, RoutingKey: c.RoutingKey,
 			Properties: c.Properties, Body: c.Body, Priority: levelCode(first.state), Came: first.arrived, Expires: first.expires}
 		r.Sequence, start = headChecksum(head), w.ends[i]
-		if err := w.out.writeRecord(&first.slot, r, nil); err != nil {
+		if err := w.out.writeRecord(&first.slot, &r, nil); err != nil {
 			return err
 		}
 	}

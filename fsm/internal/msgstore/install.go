@@ -9,7 +9,8 @@ type queueUpdates struct {
 	withQueues func(numbers []uint64, f func(int, *Queue))
 	numbers    []uint64
 	changes    []func(*Queue)
-	weight     int // the messages that the changes touch, plus updateWeight for each change
+	weight     int    // the messages that the changes touch, plus updateWeight for each change
+	spare      []slot // see Queue.changeAndPack
 }
 
 // updateWeight is the fixed cost of one change to a queue, in messages.
@@ -55,7 +56,10 @@ func (j *writeJob) install(keep bool, copied contentCopies, updates *queueUpdate
 		}
 		locations := rest[:n]
 		rest = rest[n:]
-		copies := make([]*Content, n)
+		copies := noCopies[:n]
+		if keep && ahead < headCacheBytes {
+			copies = make([]*Content, n)
+		}
 		for i, p := range locations {
 			if keep && p.from == 0 && ahead < headCacheBytes && !trashed.has(int(p.sequence-c.first())) {
 				content := c.slots[p.sequence-c.first()].content
@@ -64,11 +68,31 @@ func (j *writeJob) install(keep bool, copied contentCopies, updates *queueUpdate
 			}
 		}
 		updates.add(j.view.number, len(locations), func(m *Queue) {
-			for i, p := range locations {
-				m.setLocation(p, copies[i])
-			}
-			m.packAt(c.first())
+			m.changeAndPack(c.first(), &updates.spare, func() {
+				for i, p := range locations {
+					m.setLocation(p, copies[i])
+				}
+			})
 		})
+	}
+}
+
+// noCopies is never written.
+var noCopies [chunkSlots]*Content
+
+// changeAndPack calls change, and then packs the chunk that has a sequence. A full chunk that is shared
+// with a snapshot is copied into spare, which is free again if packing succeeds.
+func (q *Queue) changeAndPack(sequence uint64, spare *[]slot, change func()) {
+	var copied *chunk
+	where, found := q.find((sequence - 1) / chunkSlots)
+	if found && q.chunks[where].epoch != q.epoch && len(q.chunks[where].slots) == chunkSlots {
+		copied = q.copyChunk(where, slices.Grow((*spare)[:0], chunkSlots)[:0:chunkSlots])
+		*spare = nil
+	}
+	change()
+	q.packAt(sequence)
+	if copied != nil && q.chunks[where].packed != nil {
+		*spare = copied.slots
 	}
 }
 

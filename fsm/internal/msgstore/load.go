@@ -185,13 +185,19 @@ func readRanges(dir *store.Dir, ranges []fileRange, allocate func(size int64) []
 }
 
 // wholeRecords calls yield, in order, with the record and the body of each of the chunk's messages
-// in which. If one cannot be read, yield receives the error, and the fields that are in memory.
-func (f *Files) wholeRecords(queue uint64, c *chunk, slots []slot, which slotSet, yield func(*slot, store.Record, error) error) error {
+// in which. If one cannot be read, yield receives the error, and the fields that are in memory. The
+// record is valid only during the call.
+func (f *Files) wholeRecords(queue uint64, c *chunk, slots []slot, which slotSet, yield func(*slot, *store.Record, error) error) error {
+	if which == (slotSet{}) {
+		return nil
+	}
+	r := new(store.Record)
 	var out []Message
 	var loads []PendingRead
 	for i := which.from(0); i >= 0; {
 		if s := &slots[i]; s.inMemory() {
-			if err := yield(s, c.record(i, s, s.content), nil); err != nil {
+			c.setRecord(r, i, s, s.content)
+			if err := yield(s, r, nil); err != nil {
 				return err
 			}
 			i = which.from(i + 1)
@@ -210,7 +216,8 @@ func (f *Files) wholeRecords(queue uint64, c *chunk, slots []slot, which slotSet
 				err = f.Load(queue, out, loads[n:n+1])
 			}
 			s := &loads[n].slot
-			if err := yield(s, c.record(int(out[n].Sequence-c.first()), s, out[n].content()), err); err != nil {
+			c.setRecord(r, int(out[n].Sequence-c.first()), s, out[n].content())
+			if err := yield(s, r, err); err != nil {
 				return err
 			}
 		}

@@ -157,9 +157,15 @@ func (q *Queue) own(where int) *chunk {
 	if c.epoch == q.epoch {
 		return c
 	}
+	return q.copyChunk(where, make([]slot, 0, cap(c.slots)))
+}
+
+// copyChunk replaces q.chunks[where] with a copy, whose slots it appends to into.
+func (q *Queue) copyChunk(where int, into []slot) *chunk {
+	c := q.chunks[where]
 	copied := *c
 	if c.packed == nil {
-		copied.slots = append(make([]slot, 0, cap(c.slots)), c.slots...)
+		copied.slots = append(into, c.slots...)
 	}
 	copied.arrived, copied.expires, copied.deferred = slices.Clone(c.arrived), slices.Clone(c.expires), slices.Clone(c.deferred)
 	q.replace(where, &copied)

@@ -144,7 +144,7 @@ func (w *streamWriter) encode(v *QueueView, all bool) error {
 }
 
 // writeRecord writes a record, or one of the same size that fails its checksum if it is corrupt.
-func (w *streamWriter) writeRecord(s *slot, r store.Record, err error) error {
+func (w *streamWriter) writeRecord(s *slot, r *store.Record, err error) error {
 	if err == nil {
 		_, _ = w.Write(r.AppendHead(w.AvailableBuffer())) // the next write returns any error
 		return w.write(r.Body)
@@ -152,7 +152,7 @@ func (w *streamWriter) writeRecord(s *slot, r store.Record, err error) error {
 	if _, corrupt := errors.AsType[*store.Damage](err); !corrupt || w.intact {
 		return err
 	}
-	r = store.Record{Sequence: r.Sequence, Hash: r.Hash}
+	r = &store.Record{Sequence: r.Sequence, Hash: r.Hash}
 	r.Body = make([]byte, int64(s.length)-r.FrameSize())
 	frame := r.AppendFrame(nil)
 	frame[len(frame)-1]++

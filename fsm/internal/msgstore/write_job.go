@@ -22,12 +22,12 @@ type writeJob struct {
 // linked segment. It calls writer before each record.
 func (f *Files) writeRecords(j *writeJob, writer func() (*store.Writer, error)) error {
 	j.locations = make([]location, 0, j.view.unwritten()) // growing a huge slice cannot be preempted
-	write := func(s *slot, r store.Record) error {
+	write := func(s *slot, r *store.Record) error {
 		w, err := writer()
 		if err != nil {
 			return err
 		}
-		e, err := w.Append(&r)
+		e, err := w.Append(r)
 		j.locations = append(j.locations, locationOf(e, s.file, w.Number()))
 		return err
 	}
@@ -56,15 +56,14 @@ func (f *Files) mayWrite(j *writeJob, c *chunk) bool {
 }
 
 // writeChunk calls write, in order, with the records that the snapshot must write for one chunk.
-func (f *Files) writeChunk(queue uint64, c *chunk, rewrite slotSet, write func(*slot, store.Record) error) error {
+func (f *Files) writeChunk(queue uint64, c *chunk, rewrite slotSet, write func(*slot, *store.Record) error) error {
 	slots, kept := c.allSlots(), c.occupied()
-	refer := func(s *slot, r store.Record) store.Record {
+	refer := func(s *slot, r *store.Record) {
 		b := &s.content.logged
 		r.Body, r.Reference = nil, store.Reference{Segment: f.segments.fromLog[b.entry.File], Offset: b.start(), Length: b.length}
-		return r
 	}
 	// A corrupt body stays where it is, so that it fails only its own message.
-	copyBody := func(s *slot, r store.Record, err error) error {
+	copyBody := func(s *slot, r *store.Record, err error) error {
 		if err == nil {
 			return write(s, r)
 		}
@@ -78,17 +77,20 @@ func (f *Files) writeChunk(queue uint64, c *chunk, rewrite slotSet, write func(*
 		if linkErr := f.segments.link(s.content.logged.entry.File); linkErr != nil {
 			return errors.Join(err, linkErr)
 		}
-		return write(s, refer(s, r))
+		refer(s, r)
+		return write(s, r)
 	}
 	var whole slotSet
+	r := new(store.Record)
 	for i := kept.from(0); i >= 0; i = kept.from(i + 1) {
-		var r store.Record
 		s, refers := &slots[i], false
 		switch {
 		case f.segments.mustCopy(s):
-			r, refers = f.sharedRecord(queue, c, i, s)
+			refers = f.setSharedRecord(r, queue, c, i, s)
 		case s.file == 0:
-			r, refers = refer(s, c.record(i, s, s.content)), true
+			c.setRecord(r, i, s, s.content)
+			refer(s, r)
+			refers = true
 		case !rewrite.has(i):
 			continue
 		}
