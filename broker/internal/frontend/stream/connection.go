@@ -41,10 +41,11 @@ type connection struct {
 	frameMax  int
 
 	// Only the reader uses these fields.
-	reader     *frame.Reader
-	identity   *auth.Identity // nil before the login
-	client     broker.Client
-	subscribed uint64 // subscriptions so far
+	reader      *frame.Reader
+	identity    *auth.Identity // nil before the login
+	client      broker.Client
+	subscribed  uint64 // subscriptions so far
+	readStreams map[string]readStream
 
 	deliverVersion atomic.Uint32
 	rechecking     atomic.Bool // a check of the publishers is waiting for its turn
@@ -62,7 +63,8 @@ var (
 
 func newConnection(s *Server, c *frontend.Conn) *connection {
 	n := &connection{Conn: c, server: s, turn: make(chan struct{}, 1), reader: frame.NewReader(c, maxHandshakeFrame),
-		publishers: map[uint8]*publisher{}, subscriptions: map[uint8]*subscription{}, frameMax: maxFrame}
+		publishers: map[uint8]*publisher{}, subscriptions: map[uint8]*subscription{},
+		readStreams: map[string]readStream{}, frameMax: maxFrame}
 	n.deliverVersion.Store(1)
 	c.BeforeRead = func() { c.ReportBuffered(n.reader.Incomplete()) }
 	c.AfterDrained = n.wakeSubscriptions
@@ -120,7 +122,7 @@ func (n *connection) serve(r *frame.Request) error {
 	case frame.ConsumerUpdate:
 		n.consumerUpdated(r)
 	case frame.StoreOffset:
-		n.offsets.store(r)
+		n.storeOffset(r)
 	case frame.SaslAuthenticate:
 		return n.updateSecret(r)
 	default:
@@ -273,7 +275,7 @@ func (n *connection) readLastOffsets() {
 	n.ResumeReads(lingerTimeout)
 	for r := new(frame.Request); n.read(r) == nil && r.Key&^frame.Response != frame.Close; {
 		if r.Key == frame.StoreOffset {
-			n.offsets.store(r)
+			n.storeOffset(r)
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), resultTimeout)

@@ -124,14 +124,21 @@ func TestOffsetOfADeletedStreamDoesNotReachItsSuccessor(t *testing.T) {
 		c.refused(err, frame.NoOffset)
 		a.expect()
 
-		c.ok(a.Subscribe(0, "s", first, 1))
-		a.StoreOffset("n", "s", 1)
-		equal(c, a.query(frame.QueryOffset, "n"), 1)
+		c.ok(a.Subscribe(0, "s", first, 0)) // while the old consumer still works through its buffer
+		a.StoreOffset("n", "s", 0)
+		_, err = a.Query(frame.QueryOffset, "n", "s")
+		c.refused(err, frame.NoOffset)
+		c.write("s", "a", "b")
+		for _, offset := range []uint64{1, 2} { // some applications store the next offset
+			a.StoreOffset("n", "s", offset)
+			a.StoreOffset("n", "s", 1000) // must not displace a valid one
+			equal(c, a.query(frame.QueryOffset, "n"), offset)
+		}
 
 		c.ok(a.Unsubscribe(0))
 		replace()
-		a.StoreOffset("n", "s", 2)
-		equal(c, a.query(frame.QueryOffset, "n"), 2)
+		a.StoreOffset("n", "s", 7)
+		equal(c, a.query(frame.QueryOffset, "n"), 7)
 	})
 }
 

@@ -2,7 +2,6 @@ package stream
 
 import (
 	"context"
-	"maps"
 	"sync"
 
 	"github.com/warrenmq/warren/broker/internal/frontend"
@@ -10,12 +9,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-const (
-	// maxWaitingOffsets is the number of offsets at which a connection stops reading.
-	maxWaitingOffsets = 1024
-	// maxBoundStreams is the number of streams at which offsetWriter.bind forgets the dropped ones.
-	maxBoundStreams = 512
-)
+// maxWaitingOffsets is the number of offsets at which a connection stops reading.
+const maxWaitingOffsets = 1024
 
 // offsetWriter stores a connection's offsets, with one request at a time. Of those that wait for it,
 // only the last of each stream and name is stored. Safe for concurrent use.
@@ -23,7 +18,6 @@ type offsetWriter struct {
 	conn    *frontend.Conn
 	channel *frontend.Channel
 	missing func(frontend.StoredOffset, *refusal) // must not block
-	streams map[string]uint64                     // their numbers; see bind
 
 	mu      sync.Mutex
 	waiting *offsetBatch // nil if there is none
@@ -40,24 +34,10 @@ func (w *offsetWriter) start(conn *frontend.Conn, channel *frontend.Channel, mis
 	w.conn, w.channel, w.missing = conn, channel, missing
 }
 
-// bind makes later offsets under a stream's name belong to that stream, even after its deletion. Those
-// of a consumer that is still closing would otherwise make it skip messages of a new stream with the same
-// name. inUse reports whether a name has a subscription. Only the reader calls it.
-func (w *offsetWriter) bind(stream streamID, inUse func(name string) bool) {
-	if w.streams == nil {
-		w.streams = map[string]uint64{}
-	} else if len(w.streams) >= maxBoundStreams {
-		maps.DeleteFunc(w.streams, func(name string, _ uint64) bool { return !inUse(name) })
-	}
-	w.streams[stream.name] = stream.number
-}
-
-// unbind undoes bind. Only the reader calls it.
-func (w *offsetWriter) unbind(stream string) { delete(w.streams, stream) }
-
-// store handles a StoreOffset. Only the reader calls it.
-func (w *offsetWriter) store(r *frame.Request) {
-	o := frontend.StoredOffset{Stream: r.Name[:min(len(r.Name), fsm.MaxNameBytes+1)], Name: r.Reference, Number: w.streams[r.Name]}
+// store queues a StoreOffset for the stream with a number, or for any if that is 0. Only the reader
+// calls it.
+func (w *offsetWriter) store(r *frame.Request, number uint64) {
+	o := frontend.StoredOffset{Stream: r.Name[:min(len(r.Name), fsm.MaxNameBytes+1)], Name: r.Reference, Number: number}
 	if err := checkReference(r.Reference); err != nil {
 		w.refuse(o, refusalOf(err))
 		return
@@ -152,19 +132,4 @@ func (w *offsetWriter) flush(ctx context.Context) error {
 		return frontend.ErrInterrupted
 	}
 	return nil
-}
-
-// offsetLacksStream tells the client that a stream is unavailable, unless the end of a subscription or a
-// publisher does. A second update could end what the client has opened on a new stream of that name.
-func (n *connection) offsetLacksStream(o frontend.StoredOffset, r *refusal) {
-	n.warn("refused an offset for a missing stream", r)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	inUse := o.Number != 0 || n.hasSubscription(o.Stream)
-	for _, p := range n.publishers {
-		inUse = inUse || p.stream.name == o.Stream
-	}
-	if !inUse {
-		n.reportUnavailable(o.Stream) // with the lock, so that it precedes the answer to a new use of the name
-	}
 }

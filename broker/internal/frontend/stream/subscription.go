@@ -105,7 +105,7 @@ func (n *connection) subscribe(ctx context.Context, r *frame.Request) error {
 		_ = n.removeSubscription(ctx, s)
 		return err
 	}
-	n.offsets.bind(s.stream, n.hasSubscription)
+	n.noteSubscribed(s.stream)
 	n.answer(r, frame.OK, nil)
 	n.Go(func() {
 		defer close(s.done)
@@ -142,9 +142,7 @@ func (n *connection) unsubscribe(ctx context.Context, r *frame.Request) error {
 		return refuse(frame.NoSubscription, "the connection has no subscription with ID %d", r.ID)
 	}
 	err := n.removeSubscription(ctx, s)
-	if !n.hasSubscription(s.stream.name) {
-		n.offsets.unbind(s.stream.name)
-	}
+	n.noteUnsubscribed(s.stream.name)
 	if err == nil {
 		n.answer(r, frame.OK, nil)
 	}
