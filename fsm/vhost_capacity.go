@@ -5,20 +5,35 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/footprint"
 )
 
+// amounts has a value for each limit of a vhost.
+type amounts [limitKinds]uint64
+
 // additions is what a list of declarations would add to a vhost.
 type additions struct {
-	count [limitKinds]uint64 // of queues, exchanges and bindings
-	size  footprint.Total
+	amounts amounts
+	memory  uint64
 }
 
 func (a *additions) add(kind limitKind, size footprint.Size) {
-	a.count[kind]++
-	a.size.Add(size, 1)
+	a.amounts[kind]++
+	a.amounts[limitTopologyBytes] += size.Bytes()
+	a.memory += size.Memory()
 }
 
 // CheckDeclarations reports whether a vhost would now accept all parts of a super stream, and returns
 // their Growth. The parts are distinct PutQueue, PutExchange and PutBinding values. name is for errors.
 func (m *Machine) CheckDeclarations(vhost uint64, name string, parts []Command) (growth uint64, r Result) {
+	// Parts that another client creates meanwhile must not count twice, so the usage is read first.
+	m.mu.RLock()
+	v := stateOf(m).vhosts[vhost]
+	if v == nil {
+		m.mu.RUnlock()
+		return 0, command.NoVhost(vhost)
+	}
+	used := amounts{limitQueues: uint64(len(v.queues) - v.usage.qos0Queues), limitExchanges: uint64(v.usage.exchanges),
+		limitBindings: uint64(len(v.bindings)), limitTopologyBytes: v.usage.topology.Bytes}
+	m.mu.RUnlock()
+
 	var a additions
 	for _, c := range parts {
 		m.mu.RLock() // not for the whole list, which would delay Apply
@@ -30,22 +45,12 @@ func (m *Machine) CheckDeclarations(vhost uint64, name string, parts []Command) 
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	v := stateOf(m).vhosts[vhost]
-	if v == nil {
-		return 0, command.NoVhost(vhost)
-	}
-	const action = "create super stream"
-	existing := [limitKinds]int{limitQueues: len(v.queues) - v.usage.qos0Queues, limitExchanges: v.usage.exchanges,
-		limitBindings: len(v.bindings)}
 	for k := range limitKinds {
-		if a.count[k] > 0 && !v.limits.allows(k, uint64(existing[k])+a.count[k]) {
-			return 0, v.exceeds(k, action, name)
+		if a.amounts[k] > 0 && !v.limits.allows(k, used[k]+a.amounts[k]) {
+			return 0, v.exceeds(k, "create super stream", name)
 		}
 	}
-	if a.size.Bytes == 0 {
-		return 0, Result{}
-	}
-	return a.size.Memory, v.checkTopologyBytes(action, name, a.size.Bytes)
+	return a.memory, Result{}
 }
 
 // countDeclaration checks a declaration by itself, and adds its object to a unless that exists.
