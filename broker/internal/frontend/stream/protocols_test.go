@@ -139,6 +139,6 @@ func TestTraceCountsDeliveries(t *testing.T) {
 		webtest.ExpectTrace(c.T, c.Leader().Broker(), broker.FollowQuery{}, read, "delivered /: over the stream protocol")
 		webtest.ExpectTrace(c.T, c.Leader().Broker(), broker.FollowQuery{Queue: "other"}, read)
 		webtest.ExpectTrace(c.T, c.Leader().Broker(), broker.FollowQuery{MatchesKey: func(string) bool { return true }}, read,
-			"gap /: earlier messages in 's' are being delivered")
+			"gap /: the filter cannot examine what 's' delivers")
 	})
 }

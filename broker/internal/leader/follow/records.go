@@ -255,6 +255,10 @@ func (b *recordBuilder) changed(s *step) {
 	if q := b.table.queue(s.Vhost.Number, s.Place.Queue); !s.Dying && !q.examinedAll(s.Runs) && q.firstGap(s.Event) {
 		r.Event, r.Reason = "gap", fmt.Sprintf("earlier messages in '%s' are being %s, and the filter cannot examine them",
 			cmp.Or(r.Queue, r.Exchange), s.Event)
+		if s.Event == delivered {
+			r.Reason = fmt.Sprintf("the filter cannot examine what '%s' delivers over the stream protocol; "+
+				"trace that queue without other filters to see the counts", r.Queue)
+		}
 		b.emit(r)
 	}
 }
