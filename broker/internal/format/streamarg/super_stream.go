@@ -2,7 +2,9 @@ package streamarg
 
 import (
 	"cmp"
+	"encoding/hex"
 	"fmt"
+	"hash/fnv"
 	"slices"
 
 	"github.com/warrenmq/warren/fsm"
@@ -15,12 +17,17 @@ const (
 	partitionOrderArgument = "x-stream-partition-order"
 )
 
+// digestArgument of an exchange holds Creation.Digest. A redeclaration neither compares nor changes it,
+// so it tells which of several concurrent creations was first.
+const digestArgument = "x-partitions-digest"
+
 // maxBindings limits the bindings of an exchange that is read as a super stream.
 const maxBindings = 16_384
 
 // SuperStream describes a direct exchange and the streams that are bound to it.
 type SuperStream struct {
 	Marked     bool        // the exchange was declared as a super stream
+	Digest     string      // of the Creation that declared the exchange; "" if none did
 	Partitions []Partition // by Order
 }
 
@@ -47,6 +54,8 @@ func ReadSuperStream(m *fsm.Machine, vhost fsm.VhostInfo, name string, key *stri
 	super := new(SuperStream)
 	mark, _ := amqp091.Table(e.Arguments).Lookup(superStreamArgument)
 	super.Marked, _ = mark.Bool()
+	digest, _ := amqp091.Table(e.Arguments).Lookup(digestArgument)
+	super.Digest = string(digest.Raw)
 	for b := range bindings.Range(0, bindings.Len()) {
 		if b.Kind != fsm.ToQueue || key != nil && b.Key != *key {
 			continue
@@ -87,10 +96,18 @@ type Creation struct {
 	Arguments     []byte   // of each stream
 }
 
-// ExchangeArguments returns the arguments of a super stream's exchange.
-func ExchangeArguments() []byte {
-	mark, _ := amqp091.AppendField(nil, superStreamArgument, true) // a bool cannot fail
-	return mark
+// Digest identifies the partitions and their keys.
+func (c *Creation) Digest() string {
+	h := fnv.New64a()
+	fmt.Fprintf(h, "%q %q", c.Streams, c.Keys)
+	return hex.EncodeToString(h.Sum(nil))
+}
+
+// ExchangeArguments returns the arguments of the super stream's exchange.
+func (c *Creation) ExchangeArguments() []byte {
+	b, _ := amqp091.AppendField(nil, superStreamArgument, true) // neither a bool nor a string can fail
+	b, _ = amqp091.AppendField(b, digestArgument, c.Digest())
+	return b
 }
 
 // BindingArguments returns the arguments of a partition's binding.
@@ -101,7 +118,7 @@ func BindingArguments(partition int) []byte {
 
 // Declarations returns the commands that create the parts of c.
 func (c *Creation) Declarations(vhost uint64) []fsm.Command {
-	list := []fsm.Command{fsm.PutExchange{Vhost: vhost, Name: c.Name, Type: "direct", Durable: true, Arguments: ExchangeArguments()}}
+	list := []fsm.Command{fsm.PutExchange{Vhost: vhost, Name: c.Name, Type: "direct", Durable: true, Arguments: c.ExchangeArguments()}}
 	for i := range min(len(c.Streams), len(c.Keys)) {
 		list = append(list, fsm.PutQueue{Vhost: vhost, Name: c.Streams[i], Durable: true, Arguments: c.Arguments},
 			fsm.PutBinding{Vhost: vhost, Source: c.Name, Kind: fsm.ToQueue, Destination: c.Streams[i], Key: c.Keys[i],

@@ -129,18 +129,25 @@ func (n *connection) createSuperStream(ctx context.Context, r *frame.Request) er
 	if err == nil {
 		err = checkSuperStream(r)
 	}
+	creation := &streamarg.Creation{Name: r.Name, Streams: r.Names, Keys: r.Keys, Arguments: arguments}
 	if err == nil {
-		err = n.checkCreation(ctx, r)
+		err = n.checkExisting(ctx, creation)
+	}
+	if err == nil {
+		err = n.permitCreation(ctx, r)
 	}
 	if err == nil { // removing parts after a refusal could break another client's creation of the same ones
-		err = n.channel.CheckCreation(ctx, &streamarg.Creation{Name: r.Name, Streams: r.Names, Keys: r.Keys, Arguments: arguments})
+		err = n.channel.CheckCreation(ctx, creation)
 	}
 	if err == nil {
 		err = each(ctx, len(r.Names), func(ctx context.Context, i int) error { return n.declareStream(ctx, r.Names[i], arguments) })
 	}
 	if err == nil {
 		err = n.channel.DeclareExchange(ctx, broker.Exchange{Name: r.Name, Kind: "direct", Durable: true,
-			Arguments: streamarg.ExchangeArguments()})
+			Arguments: creation.ExchangeArguments()})
+	}
+	if err == nil { // a concurrent creation with other partitions may have declared the exchange first
+		err = n.checkExisting(ctx, creation)
 	}
 	bind := func(ctx context.Context, i int) error {
 		return n.channel.Bind(ctx, broker.Binding{Source: r.Name, Destination: r.Names[i], Key: r.Keys[i],
@@ -158,9 +165,9 @@ func (n *connection) createSuperStream(ctx context.Context, r *frame.Request) er
 	return err
 }
 
-// checkCreation refuses a super stream that exists, or that the user may not create, before it has parts.
-func (n *connection) checkCreation(ctx context.Context, r *frame.Request) error {
-	super, err := n.channel.QueryPartitions(ctx, r.Name, frontend.StreamQuery{Needs: needs(auth.Configure)})
+// checkExisting refuses a creation unless its exchange is missing, or is an incomplete one of its own.
+func (n *connection) checkExisting(ctx context.Context, c *streamarg.Creation) error {
+	super, err := n.channel.QueryPartitions(ctx, c.Name, frontend.StreamQuery{Needs: needs(auth.Configure)})
 	switch {
 	case isMissing(err):
 	case err != nil:
@@ -168,12 +175,17 @@ func (n *connection) checkCreation(ctx context.Context, r *frame.Request) error 
 	case len(super.Partitions) > 0 && super.Partitions[0].Order <= 0:
 		return refuse(frame.StreamExists, "the super stream exists")
 	case !super.Marked:
-		return refuse(frame.PreconditionFailed, "exchange %q exists, and is not a super stream", r.Name)
-	case slices.ContainsFunc(super.Partitions, func(p streamarg.Partition) bool {
-		return p.Order >= int64(len(r.Names)) || r.Names[p.Order] != p.Stream
+		return refuse(frame.PreconditionFailed, "exchange %q exists, and is not a super stream", c.Name)
+	case super.Digest != "" && super.Digest != c.Digest(), slices.ContainsFunc(super.Partitions, func(p streamarg.Partition) bool {
+		return p.Order >= int64(len(c.Streams)) || c.Streams[p.Order] != p.Stream
 	}):
-		return refuse(frame.PreconditionFailed, "super stream %q is incomplete, and has other partitions; delete it first", r.Name)
+		return refuse(frame.PreconditionFailed, "super stream %q is incomplete, and has other partitions; delete it first", c.Name)
 	}
+	return nil
+}
+
+// permitCreation checks the permissions that a super stream needs besides configure on its exchange.
+func (n *connection) permitCreation(ctx context.Context, r *frame.Request) error {
 	if _, err := n.channel.QueryPartitions(ctx, r.Name, frontend.StreamQuery{Needs: needs(auth.Read), Key: new("")}); err != nil && !isMissing(err) {
 		return err
 	}

@@ -2,6 +2,8 @@ package stream_test
 
 import (
 	"fmt"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -128,5 +130,27 @@ func TestLargestSuperStream(t *testing.T) {
 		c.refused(a.CreateSuperStream("super", append(names, "more")...), frame.PreconditionFailed)
 		c.ok(a.CreateSuperStream("super", names...))
 		equal(c, c.Leader().Machine().Totals().Queues, 1001)
+	})
+}
+
+func TestConcurrentSuperStreamsAreNotMerged(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		requests := [][]string{{"a", "b"}, {"c", "d", "e"}, {"a", "b", "f"}}
+		results := make([]error, len(requests))
+		var creations sync.WaitGroup
+		clients := []*client{a, c.connect(a.node), c.connect(a.node)}
+		for i, names := range requests {
+			creations.Go(func() { results[i] = clients[i].CreateSuperStream("super", names...) })
+		}
+		creations.Wait()
+		f, err := a.Named(frame.Partitions, "super")
+		c.ok(err)
+		partitions := f.Texts(1)
+		equal(c, slices.Contains(results, nil), true)
+		for i, err := range results {
+			if (err == nil) != slices.Equal(requests[i], partitions) {
+				c.Errorf("the creation of %q returned %v, and the partitions are %q", requests[i], err, partitions)
+			}
+		}
 	})
 }
