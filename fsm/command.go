@@ -96,6 +96,7 @@ type (
 	AppendToStream        = command.AppendToStream
 	StoreOffset           = command.StoreOffset
 	DeleteStreamName      = command.DeleteStreamName
+	KeepStreamEnd         = command.KeepStreamEnd
 	StreamNameKind        = command.StreamNameKind
 	RecordClient          = command.RecordClient
 	LeaderResumed         = command.LeaderResumed
@@ -218,6 +219,7 @@ const (
 	OpAppendToStream        = command.OpAppendToStream
 	OpStoreOffset           = command.OpStoreOffset
 	OpDeleteStreamName      = command.OpDeleteStreamName
+	OpKeepStreamEnd         = command.OpKeepStreamEnd
 	OpRecordClient          = command.OpRecordClient
 	OpLeaderResumed         = command.OpLeaderResumed
 	OpSteps                 = command.OpSteps

@@ -51,6 +51,7 @@ type sections struct {
 	v30           sectionV30
 	trash         trashSection
 	streamNames   streamNamesSection
+	streamEnds    streamEndsSection
 }
 
 type listedSection struct {
@@ -84,6 +85,7 @@ func (i *image) list() []listedSection {
 		{feature.ScheduledJobs, &i.v30},
 		{feature.Trash, &i.trash},
 		{feature.StreamProtocol, &i.streamNames},
+		{feature.StreamProtocol, &i.streamEnds},
 	}
 }
 

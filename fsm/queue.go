@@ -142,6 +142,9 @@ func (s *state) applyPutQueue(c *PutQueue) Result {
 	s.churn.Created++
 	q.created = s.clock
 	s.insertQueue(q)
+	if q.stream != nil {
+		s.continueStream(q)
+	}
 	s.events.recordQueue(EventQueueCreated, q)
 	return Result{Queue: q.number, Created: true}
 }

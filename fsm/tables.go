@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
 	"github.com/warrenmq/warren/fsm/internal/tables/producer"
 	"github.com/warrenmq/warren/fsm/internal/tables/retained"
+	"github.com/warrenmq/warren/fsm/internal/tables/streamend"
 	"github.com/warrenmq/warren/fsm/internal/tables/streamname"
 	"github.com/warrenmq/warren/fsm/internal/tables/trash"
 	"github.com/warrenmq/warren/fsm/internal/tables/upload"
@@ -36,6 +37,7 @@ type tables struct {
 	delayIDs     delayid.Table
 	trash        trash.Table
 	streamNames  streamname.Table
+	streamEnds   streamend.Table
 	scale        scale.Factor
 }
 
@@ -71,7 +73,7 @@ func (s *state) initTables() {
 func (t *tables) hashSum() uint64 {
 	return t.access.Sum() + t.parameters.Sum() + t.policies.Sum() + t.records.sum + t.dedup.Sum() + t.uploads.Sum() +
 		t.producers.Sum() + t.annotations.Sum() + t.failures.Sum() + t.mqttSessions.Sum() + t.retained.Sum() + t.clients.Sum() +
-		t.delayIDs.Sum() + t.trash.Sum() + t.streamNames.Sum() + t.scale.Sum()
+		t.delayIDs.Sum() + t.trash.Sum() + t.streamNames.Sum() + t.streamEnds.Sum() + t.scale.Sum()
 }
 
 // deleteVhost skips the tables whose rows belong to a session, an exchange or a queue.
@@ -82,6 +84,7 @@ func (t *tables) deleteVhost(number uint64, name string) {
 	t.producers.DeleteVhost(number)
 	t.mqttSessions.DeleteVhost(number)
 	t.retained.DeleteVhost(number)
+	t.streamEnds.DeleteVhost(number)
 }
 
 // tablesView holds copies of the small tables, and views of those that are too large to copy while
@@ -113,6 +116,7 @@ type clientTables struct {
 	delayIDs              delayid.View
 	trash                 trash.Image
 	streamNames           streamname.View
+	streamEnds            streamend.View
 }
 
 func (t *tables) view() tablesView {
@@ -122,7 +126,7 @@ func (t *tables) view() tablesView {
 	v.policies, v.keptPolicies, v.combinable = t.policies.View()
 	v.clientTables = clientTables{t.records.view(), t.clients.View(), t.uploads.View(), t.dedup.View(), t.producers.View(),
 		t.annotations.View(), t.failures.View(), t.mqttSessions.View(), t.retained.View(), t.delayIDs.View(), t.trash.Image(),
-		t.streamNames.View()}
+		t.streamNames.View(), t.streamEnds.View()}
 	return v
 }
 

@@ -163,3 +163,18 @@ func decodeDeleteStreamName(d *Decoder) Command {
 	}
 	return &DeleteStreamName{Queue: queue, Kind: StreamNameKind(kind), Name: d.Str()}
 }
+
+// KeepStreamEnd precedes the deletion of a stream whose consumers keep their own positions. For a
+// minute, a new stream of its name then continues its offsets. It does nothing if the stream is missing.
+type KeepStreamEnd struct{ Queue uint64 }
+
+func (KeepStreamEnd) opcode() Opcode { return OpKeepStreamEnd }
+
+func (c KeepStreamEnd) appendTo(b []byte) []byte {
+	return wire.AppendUint(wire.AppendArray(b, 1), c.Queue)
+}
+
+func decodeKeepStreamEnd(d *Decoder) Command {
+	d.ExpectArray(1)
+	return &KeepStreamEnd{Queue: d.Uint()}
+}

@@ -164,12 +164,6 @@ func (s *Streams) IsBehind() bool {
 	return isClosed(s.behind)
 }
 
-// End returns the next sequence of this node's copy of a stream, or 0 if it has none.
-func (s *Streams) End(stream uint64) uint64 {
-	end, _ := s.env.Machine.StreamEnd(stream)
-	return end
-}
-
 // Watch has deleted called whenever a stream may have been deleted, until stop is called. deleted must
 // not block. It may be nil.
 func (s *Streams) Watch(stream uint64, deleted func()) (stop func()) {

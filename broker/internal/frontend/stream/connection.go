@@ -44,8 +44,8 @@ type connection struct {
 	reader      *frame.Reader
 	identity    *auth.Identity // nil before the login
 	client      broker.Client
-	subscribed  uint64 // subscriptions so far
-	readStreams map[string]readStream
+	subscribed  uint64            // subscriptions so far
+	readStreams map[string]uint64 // numbers of subscribed streams; kept after a drop, but not after Unsubscribe
 
 	deliverVersion atomic.Uint32
 	rechecking     atomic.Bool // a check of the publishers is waiting for its turn
@@ -64,7 +64,7 @@ var (
 func newConnection(s *Server, c *frontend.Conn) *connection {
 	n := &connection{Conn: c, server: s, turn: make(chan struct{}, 1), reader: frame.NewReader(c, maxHandshakeFrame),
 		publishers: map[uint8]*publisher{}, subscriptions: map[uint8]*subscription{},
-		readStreams: map[string]readStream{}, frameMax: maxFrame}
+		readStreams: map[string]uint64{}, frameMax: maxFrame}
 	n.deliverVersion.Store(1)
 	c.BeforeRead = func() { c.ReportBuffered(n.reader.Incomplete()) }
 	c.AfterDrained = n.wakeSubscriptions

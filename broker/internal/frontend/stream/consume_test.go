@@ -108,15 +108,20 @@ func TestOffsetForAMissingStreamIsReported(t *testing.T) {
 }
 
 // The offset would make the consumer skip the first messages of the new stream.
+// replaceStream deletes "s", and declares it again after an event.
+func (c *cluster) replaceStream(event func()) {
+	c.Helper()
+	other := c.connect(c.Followers()[0])
+	c.ok(other.named(frame.Delete, "s"))
+	c.ok(other.Close())
+	event()
+	c.ok(c.connect(c.Leader()).Create("s"))
+}
+
 func TestOffsetOfADeletedStreamDoesNotReachItsSuccessor(t *testing.T) {
 	run(t, func(c *cluster, a *client) {
-		other := c.connect(c.Leader())
-		replace := func() {
-			c.ok(other.named(frame.Delete, "s"))
-			c.ok(other.Create("s"))
-		}
 		c.ok(a.Subscribe(0, "s", first, 1))
-		replace()
+		c.replaceStream(func() {})
 		a.expect("dropped s 6")
 		c.refused(a.Unsubscribe(0), frame.NoSubscription)
 		a.StoreOffset("n", "s", 1000)
@@ -124,21 +129,71 @@ func TestOffsetOfADeletedStreamDoesNotReachItsSuccessor(t *testing.T) {
 		c.refused(err, frame.NoOffset)
 		a.expect()
 
-		c.ok(a.Subscribe(0, "s", first, 0)) // while the old consumer still works through its buffer
-		a.StoreOffset("n", "s", 0)
-		_, err = a.Query(frame.QueryOffset, "n", "s")
-		c.refused(err, frame.NoOffset)
-		c.write("s", "a", "b")
-		for _, offset := range []uint64{1, 2} { // some applications store the next offset
-			a.StoreOffset("n", "s", offset)
-			a.StoreOffset("n", "s", 1000) // must not displace a valid one
-			equal(c, a.query(frame.QueryOffset, "n"), offset)
-		}
-
+		c.ok(a.Subscribe(0, "s", first, 0))
 		c.ok(a.Unsubscribe(0))
-		replace()
+		c.replaceStream(func() {})
 		a.StoreOffset("n", "s", 7)
 		equal(c, a.query(frame.QueryOffset, "n"), 7)
+	})
+}
+
+func TestPositionInADeletedStreamSkipsNothingOfItsSuccessor(t *testing.T) {
+	for name, event := range map[string]func(*cluster){
+		"at once":             func(*cluster) {},
+		"under a new leader":  (*cluster).changeLeader,
+		"after half a minute": func(*cluster) { pass(30 * time.Second) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(c *cluster, a *client) {
+				c.write("s", "a", "b")
+				c.ok(a.Subscribe(0, "s", first, 1))
+				a.expect("chunk 0 at 0 [a b]")
+				c.replaceStream(func() { event(c) })
+				c.write("s", "c", "d", "e")
+
+				tracker := c.connect(c.Leader()) // Java stores offsets on a connection of their own
+				tracker.StoreOffset("n", "s", 1)
+				resume := streamtest.At(tracker.query(frame.QueryOffset, "n") + 1)
+				c.expectStream(resume, "chunk 0 at 2 [c d e]")
+			})
+		})
+	}
+}
+
+func TestDeletionUnderAConsumerSurvivesALeaderKillAtAnyPoint(t *testing.T) {
+	for step := range time.Duration(20) {
+		run(t, func(c *cluster, a *client) {
+			c.write("s", "a")
+			c.ok(a.Subscribe(0, "s", first, 0))
+			deleted := make(chan error)
+			go func() { deleted <- a.named(frame.Delete, "s") }()
+			pass(step * nodetest.Latency)
+			c.changeLeader()
+			c.ok(<-deleted)
+			c.ok(a.Create("s"))
+			c.write("s", "b")
+			c.expectStream(first, "chunk 0 at 1 [b]")
+		})
+	}
+}
+
+func TestRedeclaredStreamStartsAtZeroUnlessConsumersWereDropped(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		c.write("s", "a")
+		c.ok(a.Subscribe(0, "s", first, 0))
+		c.ok(a.Unsubscribe(0))
+		ch := c.amqp091()
+		c.ok(ch.Qos(1, 0, false))
+		_, err := ch.Consume("s", "", false, false, false, false, nil)
+		c.ok(err)
+		c.replaceStream(func() {})
+		c.write("s", "b")
+		c.expectStream(first, "chunk 0 at 0 [b]")
+
+		c.ok(a.Subscribe(0, "s", first, 0))
+		c.replaceStream(func() { pass(61 * time.Second) })
+		c.write("s", "c")
+		c.expectStream(first, "chunk 0 at 0 [c]")
 	})
 }
 

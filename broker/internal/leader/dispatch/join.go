@@ -220,6 +220,11 @@ func (d *Dispatcher) BlockJoins() (unblock func(), ok bool) {
 	if d.deleting != nil || d.consumers.n+d.joining > 0 {
 		return nil, false
 	}
+	return d.blockJoins(), true
+}
+
+// blockJoins makes Join wait until unblock is called. The caller holds mu, and deleting is nil.
+func (d *Dispatcher) blockJoins() (unblock func()) {
 	deleting := make(chan struct{})
 	d.deleting = deleting
 	return func() {
@@ -227,5 +232,5 @@ func (d *Dispatcher) BlockJoins() (unblock func(), ok bool) {
 		d.deleting = nil
 		d.mu.Unlock()
 		close(deleting)
-	}, true
+	}
 }

@@ -33,6 +33,20 @@ func (d *Dispatcher) ResumeRemote(c *Consumer, remote Remote, next uint64) {
 	c.Reader = r
 }
 
+// PrepareStreamDeletion reports whether a stream may have remote consumers. If not, no consumer can join
+// until release is called.
+func (d *Dispatcher) PrepareStreamDeletion() (release func(), remote bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	remote = d.joining > 0 || slices.ContainsFunc(d.consumers.all(), func(c *Consumer) bool {
+		return c.Reader != nil && c.Reader.remote != nil
+	})
+	if remote || d.deleting != nil {
+		return func() {}, remote
+	}
+	return d.blockJoins(), false
+}
+
 // Group returns the name of the consumer's group, or "" if it has none.
 func (r *StreamReader) Group() string {
 	if r.remote == nil {

@@ -9,7 +9,8 @@ import (
 
 const opaqueStream = "opaque"
 
-// writeStreamProtocol leaves messages, a publisher's ID and an offset in a stream of the virtual host "/".
+// writeStreamProtocol leaves messages, a publisher's ID, an offset and a kept end in a stream of the
+// virtual host "/".
 func writeStreamProtocol(t *testing.T, w *writer, v variant) {
 	s := w.endpoint.connect(t, "/")
 	s.queue(opaqueStream, table{"x-queue-type": "stream"})
@@ -22,6 +23,7 @@ func writeStreamProtocol(t *testing.T, w *writer, v variant) {
 		b.Append(fsm.StoreOffset{Queue: queue, Name: "kept", Offset: 1 << 63})
 		b.Append(fsm.StoreOffset{Queue: queue, Name: "deleted"})
 		b.Append(fsm.DeleteStreamName{Queue: queue, Kind: fsm.OffsetName, Name: "deleted"})
+		b.Append(fsm.KeepStreamEnd{Queue: queue})
 	})
 }
 

@@ -42,6 +42,7 @@ const (
 	SeedScale       = 0x47b5481dbefa4fa4
 	SeedTrash       = 0x428a2f98d728ae22
 	SeedStreamName  = 0x7137449123ef65cd
+	SeedStreamEnd   = 0xb5c0fbcfec4d3b2f
 )
 
 // Mix folds the word x into the hash h. The result depends on the order of the words.

@@ -202,6 +202,7 @@ const (
 	// restored.
 	Trash = 28
 	// StreamProtocol is the level from which nodes serve RabbitMQ's stream protocol, and streams keep the
-	// IDs of its publishers and the offsets of its consumers.
+	// IDs of its publishers and the offsets of its consumers. A stream that replaces one with such
+	// consumers continues its offsets.
 	StreamProtocol = 28
 )
