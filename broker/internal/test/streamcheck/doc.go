@@ -11,6 +11,7 @@
 //   - Every reader sees the same message at an offset, and skips none.
 //   - The group receives every message, and only while a member is active. It receives one twice only
 //     if a fault has ended the connection of one of the two members.
+//   - A stream that is deleted under a consumer, and declared again, continues its offsets.
 //
 // The caller judges the connections that the broker closed.
 package streamcheck

@@ -45,6 +45,7 @@ type Counts struct {
 	Resent    int // entries that were sent again
 	Handovers int // activations of the group's members
 	Repeated  int // the group's deliveries that a fault has caused
+	Replaced  int // streams that have continued a deleted one
 }
 
 // Result describes a finished workload.
@@ -66,10 +67,10 @@ type Connection struct {
 
 // Workload is a set of running clients.
 type Workload struct {
-	config            Config
-	ledger            *ledger
-	burstEnd          atomic.Int64 // Unix nanoseconds
-	resent, handovers atomic.Int64
+	config                      Config
+	ledger                      *ledger
+	burstEnd                    atomic.Int64 // Unix nanoseconds
+	resent, handovers, replaced atomic.Int64
 
 	producing, consuming, running      context.Context // they end in this order
 	stopProducing, stopConsuming, stop context.CancelFunc
@@ -97,6 +98,8 @@ func Start(ctx context.Context, config Config) (*Workload, error) {
 		w.consumers.Go(func() { m.run(true, m.serve) })
 		w.consumers.Go(func() { r.run(true, r.serve) })
 	}
+	r := &replacer{w.newClient("replacer", 0)}
+	w.publishers.Go(func() { r.run(true, r.serve) })
 	return w, nil
 }
 
@@ -134,7 +137,7 @@ func (w *Workload) delay(r *rand.Rand) time.Duration {
 	return time.Duration(r.Int64N(2 * int64(pace)))
 }
 
-// Finish waits for all confirms and deliveries, checks them, and deletes the super stream. The faults must
+// Finish waits for all confirms and deliveries, checks them, and deletes the streams. The faults must
 // have ended.
 func (w *Workload) Finish() Result {
 	timeout := time.AfterFunc(w.config.Patience, w.stop)
@@ -151,12 +154,16 @@ func (w *Workload) Finish() Result {
 		_, err := c.Named(frame.DeleteSuperStream, superStream)
 		return err
 	})
+	w.administer("cleaner", frame.NoStream, func(c *conn) error {
+		_, err := c.Named(frame.Delete, replacedStream)
+		return err
+	})
 	if !timeout.Stop() {
 		w.config.History.Violation("the stream clients had not finished %v after the faults", w.config.Patience)
 	}
 	w.Stop()
 	counts := w.ledger.check()
-	counts.Resent, counts.Handovers = int(w.resent.Load()), int(w.handovers.Load())
+	counts.Resent, counts.Handovers, counts.Replaced = int(w.resent.Load()), int(w.handovers.Load()), int(w.replaced.Load())
 	return Result{counts, w.ledger.connections}
 }
 

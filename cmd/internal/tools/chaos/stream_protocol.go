@@ -32,7 +32,7 @@ func (r *run) finishStreamProtocol() []amqpcheck.Connection {
 		return nil
 	}
 	result := r.streamProtocol.Finish()
-	r.logf("stream protocol: checked %d messages, %d repeated publishes and %d activations in a group; faults repeated %d deliveries",
-		result.Messages, result.Resent, result.Handovers, result.Repeated)
+	r.logf("stream protocol: checked %d messages, %d repeated publishes, %d activations in a group and %d replaced streams; "+
+		"faults repeated %d deliveries", result.Messages, result.Resent, result.Handovers, result.Replaced, result.Repeated)
 	return amqpcheck.StreamProtocolConnections(result)
 }
