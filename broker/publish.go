@@ -96,3 +96,13 @@ func (s *Session) Submit(ctx context.Context, messages []Publication, done Compl
 	}
 	return nil
 }
+
+// FullQueue returns the name of the queue whose length limit has refused a publish with the result r.
+// It returns "" if the result identifies no queue, or if that queue has been deleted.
+func (ch *Channel) FullQueue(r fsm.Result) string {
+	if r.Code != fsm.QueueFull {
+		return ""
+	}
+	q, _ := ch.session.machine.QueueByNumber(r.Queue)
+	return q.Name
+}

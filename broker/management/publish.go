@@ -72,7 +72,11 @@ func (c *call) publish() error {
 		case r.Code == fsm.QueueFull && (fsm.ExceedsVhostLimit(r.Message) || strings.HasPrefix(r.Message, "QUEUE_FULL - a new x-delay-id ")):
 			return badRequest("%s", strings.TrimPrefix(r.Message, "QUEUE_FULL - "))
 		case r.Code == fsm.QueueFull:
-			return badRequest("a queue is full and rejected the message; check its length limits")
+			const full = "a queue is full and rejected the message; check its length limits"
+			if name := ch.FullQueue(r); name != "" {
+				return badRequest(full+" (queue '%s')", name)
+			}
+			return badRequest(full)
 		case r.Code != fsm.OK:
 			return &broker.Error{Code: r.Code, Message: r.Message}
 		case r.Routed == 0:

@@ -43,6 +43,9 @@ func (c *channel) answer(rid uint64, r fsm.Result) {
 		c.counted.Load().CountConfirms(1, 0)
 	} else {
 		c.counted.Load().CountConfirms(0, 1)
+		if name := c.counted.Load().FullQueue(r); name != "" {
+			r.Message += ": queue '" + name + "'"
+		}
 	}
 	ok := native.PublishOK{Reply: native.Reply{Head: native.Head{RID: rid, Channel: c.number}, Code: native.Code(r.Code), Message: r.Message, Of: native.TypePublish},
 		Routed: r.Routed, Duplicate: r.Duplicate}
