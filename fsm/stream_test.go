@@ -31,7 +31,7 @@ func (w *harness) streamInfo(number uint64) StreamInfo {
 func TestStreamArgumentsAreValidated(t *testing.T) {
 	w, _ := newStreamHarness(t, "x-max-age", "1h")
 	for cause, c := range map[string]PutQueue{
-		"invalid_max_age":                   streamNamed("n", "x-max-age", "1d"),
+		"invalid_max_age; use a number":     streamNamed("n", "x-max-age", "1d"),
 		"{unacceptable_type,signedint}":     streamNamed("n", "x-max-age", int32(5)),
 		"of queue type rabbit_stream_queue": streamNamed("n", "x-message-ttl", int32(5)),
 		"{value_zero,0}":                    streamNamed("n", "x-initial-cluster-size", int32(0)),

@@ -16,6 +16,14 @@ type argument struct {
 	reason string
 }
 
+// remedy returns the advice that Warren appends to RabbitMQ's reason.
+func remedy(text string) string {
+	if *against != "" {
+		return ""
+	}
+	return "; " + text
+}
+
 func TestInvalidQueueArgumentsAreRejected(t *testing.T) {
 	withChannel(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
 		q := name(t, "q")
@@ -29,14 +37,14 @@ func TestInvalidQueueArgumentsAreRejected(t *testing.T) {
 			{"x-max-length", int32(-1), "{value_negative,-1}"},
 			{"x-max-length", "5", `"expected integer, got longstr"`},
 			{"x-max-length-bytes", int64(-5), "{value_negative,-5}"},
-			{"x-overflow", "drop", "invalid_overflow"},
+			{"x-overflow", "drop", "invalid_overflow" + remedy("use drop-head, reject-publish or reject-publish-dlx")},
 			{"x-single-active-consumer", "true", "{unacceptable_type,longstr}"},
-			{"x-max-priority", int32(256), "{max_value_exceeded,256}"},
+			{"x-max-priority", int32(256), "{max_value_exceeded,256}" + remedy("the maximum is 255")},
 			{"x-max-priority", int32(-1), "{value_negative,-1}"},
-			{"x-queue-mode", "foo", `"unsupported queue mode 'foo'"`},
-			{"x-queue-version", int32(3), `"unsupported queue version '3'"`},
-			{"x-queue-leader-locator", "nowhere", "invalid_queue_locator_arg"},
-			{"x-queue-type", "foo", `"unsupported queue type 'foo'"`},
+			{"x-queue-mode", "foo", `"unsupported queue mode 'foo'"` + remedy("use default or lazy")},
+			{"x-queue-version", int32(3), `"unsupported queue version '3'"` + remedy("use 1 or 2")},
+			{"x-queue-leader-locator", "nowhere", "invalid_queue_locator_arg" + remedy("use client-local, balanced, random or least-leaders")},
+			{"x-queue-type", "foo", `"unsupported queue type 'foo'"` + remedy("use classic, quorum or stream")},
 			{"x-queue-type", int32(1), "{unacceptable_type,signedint}"},
 		} {
 			ch.Refused(&amqp091.QueueDeclare{Queue: q, Durable: true, Arguments: table(t, amqp091.Map{a.key: a.value})}, amqp091.PreconditionFailed,
@@ -46,9 +54,9 @@ func TestInvalidQueueArgumentsAreRejected(t *testing.T) {
 			"invalid type 'signedint' for arg 'x-dead-letter-exchange' in queue '"+q+"' in vhost '/'")
 		for _, a := range []argument{
 			{"x-quorum-initial-group-size", int32(0), "{value_zero,0}"},
-			{"x-dead-letter-strategy", "maybe", "invalid_dlx_strategy"},
+			{"x-dead-letter-strategy", "maybe", "invalid_dlx_strategy" + remedy("use at-most-once or at-least-once")},
 			{"x-max-length", int32(-1), "{value_negative,-1}"},
-			{"x-overflow", "drop", "invalid_overflow"},
+			{"x-overflow", "drop", "invalid_overflow" + remedy("use drop-head, reject-publish or reject-publish-dlx")},
 		} {
 			ch.Refused(&amqp091.QueueDeclare{Queue: q, Durable: true, Arguments: table(t, amqp091.Map{"x-queue-type": "quorum", a.key: a.value})}, amqp091.PreconditionFailed,
 				"invalid arg '"+a.key+"' for queue '"+q+"' in vhost '/': "+a.reason)
@@ -106,7 +114,7 @@ func TestDeadLetterKeyRequiresExchange(t *testing.T) {
 	withChannel(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
 		for _, m := range []*amqp091.QueueDeclare{{Queue: name(t, "K"), Arguments: table(t, amqp091.Map{"x-dead-letter-routing-key": "k"})},
 			{Queue: name(t, "Q"), Durable: true, Arguments: table(t, amqp091.Map{"x-dead-letter-routing-key": "k", "x-queue-type": "quorum"})}} {
-			ch.Refused(m, amqp091.PreconditionFailed, "invalid arg 'x-dead-letter-routing-key' for queue '"+m.Queue+"' in vhost '/': routing_key_but_no_dlx_defined")
+			ch.Refused(m, amqp091.PreconditionFailed, "invalid arg 'x-dead-letter-routing-key' for queue '"+m.Queue+"' in vhost '/': routing_key_but_no_dlx_defined"+remedy("set x-dead-letter-exchange too"))
 		}
 	})
 }

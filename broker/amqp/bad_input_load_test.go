@@ -198,7 +198,7 @@ func TestBadInputQueueArgumentValues(t *testing.T) {
 		{"x-message-ttl", int32(-1), "{value_negative,-1}"}, {"x-message-ttl", int64(-1 << 63), "{value_negative,-9223372036854775808}"},
 		{"x-message-ttl", int64(1<<63 - 1), "{value_too_large,9223372036854775807}"}, {"x-message-ttl", "abc", `"expected integer, got longstr"`},
 		{"x-expires", "abc", `"expected integer, got longstr"`}, {"x-max-length", 1.5, `"expected integer, got double"`},
-		{"x-max-priority", int32(256), "{max_value_exceeded,256}"}, {"x-max-length", nil, `"expected integer, got void"`},
+		{"x-max-priority", int32(256), "{max_value_exceeded,256}" + remedy("the maximum is 255")}, {"x-max-length", nil, `"expected integer, got void"`},
 	} {
 		ch.Refused(&amqp091.QueueDeclare{Queue: q, Arguments: table(t, amqp091.Map{a.key: a.value})}, amqp091.PreconditionFailed,
 			"invalid arg '"+a.key+"' for queue '"+q+"' in vhost '/': "+a.reason)

@@ -102,6 +102,8 @@ class Client:
             self.channel.close()
         except exceptions.ChannelClosedByBroker as error:
             result = f"channel {error.reply_code} {error.reply_text}"
+            if " - invalid arg " in result:  # Warren appends the valid values to RabbitMQ's text
+                result = result.partition("; use ")[0]
         except exceptions.ConnectionClosedByBroker as error:
             result = f"connection {error.reply_code} {error.reply_text}"
         except TimeoutError as error:

@@ -22,12 +22,14 @@ type Queue struct {
 func (c *Queue) CheckNew() (resolved []byte, r command.Result) {
 	resolved, defaulted := c.Resolve()
 	fields, _ := table.Parse(resolved, nil)
-	if r = c.checkArguments(fields); r.Code == command.OK {
+	r, remedy := c.checkArguments(fields)
+	if r.Code == command.OK {
 		return resolved, c.checkDeduplication(fields)
 	}
 	if defaulted == "quorum" || defaulted == "stream" {
 		r.Message += " (" + defaulted + " is the vhost's default queue type)"
 	}
+	r.Message += remedy
 	return nil, r
 }
 
@@ -56,54 +58,55 @@ func (c *Queue) inequivalent(name string, received, current []table.Field) comma
 	return Inequivalent(name, "queue", c.Name, c.VhostName, is, was)
 }
 
-// checkArguments validates the arguments and flags of a new queue.
-func (c *Queue) checkArguments(fields []table.Field) command.Result {
+// checkArguments validates the arguments and flags of a new queue. The remedy belongs at the end of the
+// refusal, so that the text begins as in earlier releases.
+func (c *Queue) checkArguments(fields []table.Field) (r command.Result, remedy string) {
 	lenient := c.Level >= feature.LenientDeclare
 	types, typeName := DeclaredTypes(fields), "classic"
 	if types == Stream && c.Level < feature.Streams {
-		return c.invalid("arg", "x-queue-type", `: "unsupported queue type 'stream'"`)
+		return c.invalid("arg", "x-queue-type", `: "unsupported queue type 'stream'"`), ""
 	}
 	if types&Classic == 0 {
 		typeName = string(table.Find(fields, "x-queue-type").Value)
 		if strings.HasPrefix(c.Name, "amq.gen-") {
-			return command.Invalid("Cannot declare a server-named queue for type rabbit_%s_queue", typeName)
+			return command.Invalid("Cannot declare a server-named queue for type rabbit_%s_queue", typeName), ""
 		}
 	}
 	if f := table.Find(fields, "x-dead-letter-exchange"); f != nil && f.Tag != 'S' {
 		return command.Invalid("invalid type '%s' for arg '%s' in queue '%s' in vhost '%s'",
-			f.TypeName(), f.Name, c.Name, c.VhostName)
+			f.TypeName(), f.Name, c.Name, c.VhostName), ""
 	}
 	if f := table.Find(fields, "x-queue-type"); f != nil {
 		if reason := queueArguments[0].validate(f, fields); reason != "" {
-			return c.invalid("arg", f.Name, ": "+reason+suggestName(string(f.Value), "classic", "quorum", "stream"))
+			return c.invalid("arg", f.Name, ": "+reason), suggestValue(f, fields)
 		}
 	}
 	for i := range queueArguments {
 		a := &queueArguments[i]
 		if a.types&types == 0 && table.Find(fields, a.name) != nil && !(lenient && a.isRecent()) {
-			return c.invalid("arg", a.name, " of queue type rabbit_"+typeName+"_queue")
+			return c.invalid("arg", a.name, " of queue type rabbit_"+typeName+"_queue"), ""
 		}
 	}
 	for i := range queueArguments {
 		a := &queueArguments[i]
 		if f := table.Find(fields, a.name); f != nil && !(lenient && a.toleratesValue(f)) {
 			if reason := a.validate(f, fields); reason != "" {
-				return c.invalid("arg", a.name, ": "+reason)
+				return c.invalid("arg", a.name, ": "+reason), suggestValue(f, fields)
 			}
 		}
 	}
 	switch {
 	case types&Classic != 0:
 	case c.AutoDelete:
-		return c.invalid("property", "auto-delete", "")
+		return c.invalid("property", "auto-delete", ""), ""
 	case c.Exclusive:
-		return c.invalid("property", "exclusive-owner", "")
+		return c.invalid("property", "exclusive-owner", ""), ""
 	case !c.Durable:
-		return c.invalid("property", "non-durable", "")
+		return c.invalid("property", "non-durable", ""), ""
 	case types == Stream:
-		return c.checkStream(fields)
+		return c.checkStream(fields), ""
 	}
-	return command.Result{}
+	return command.Result{}, ""
 }
 
 // firstInequivalent returns the name of the first argument in which a redeclaration differs from

@@ -67,7 +67,7 @@ func (c *Queue) CheckIgnored() command.Result {
 		case f == nil:
 		case !c.Exists && a.isRecent():
 			if reason := a.validate(f, received); reason != "" {
-				return c.invalid("arg", a.name, ": "+reason)
+				return c.invalid("arg", a.name, ": "+reason+suggestValue(f, received))
 			}
 		case c.Exists && a.toleratesChange(DeclaredTypes(current), stored) && !sameArgument(f, stored):
 			return c.inequivalent(a.name, received, current)

@@ -19,28 +19,28 @@ type queueArgument struct {
 
 // queueArguments lists the recognized arguments in the order in which RabbitMQ validates them.
 var queueArguments = append([]queueArgument{
-	{"x-queue-type", Classic | Quorum | Stream, oneOf(`"unsupported queue type '%s'"`, "classic", "quorum", "stream")},
+	{"x-queue-type", Classic | Quorum | Stream, oneOf(`"unsupported queue type '%s'"`)},
 	{"x-expires", Classic | Quorum, integerIn(1, MaxPeriod)},
 	{"x-message-ttl", Classic | Quorum, integerIn(0, MaxPeriod)},
 	{"x-dead-letter-exchange", Classic | Quorum, anyText},
 	{"x-dead-letter-routing-key", Classic | Quorum, checkDeadLetterKey},
-	{"x-dead-letter-strategy", Quorum, oneOf("invalid_dlx_strategy", "at-most-once", "at-least-once")},
+	{"x-dead-letter-strategy", Quorum, oneOf("invalid_dlx_strategy")},
 	{"x-max-length", Classic | Quorum, integerIn(0, unlimited)},
 	{"x-max-length-bytes", Classic | Quorum | Stream, integerIn(0, unlimited)},
 	{"x-max-in-memory-length", Quorum, integerIn(0, unlimited)},
 	{"x-max-in-memory-bytes", Quorum, integerIn(0, unlimited)},
 	{"x-max-priority", Classic, checkMaxPriority},
-	{"x-overflow", Classic | Quorum, oneOf("invalid_overflow", "drop-head", "reject-publish", "reject-publish-dlx")},
-	{"x-queue-mode", Classic, oneOf(`"unsupported queue mode '%s'"`, "default", "lazy")},
+	{"x-overflow", Classic | Quorum, oneOf("invalid_overflow")},
+	{"x-queue-mode", Classic, oneOf(`"unsupported queue mode '%s'"`)},
 	{"x-queue-version", Classic, checkQueueVersion},
 	{"x-single-active-consumer", Classic | Quorum, boolean},
 	{"x-queue-master-locator", Classic, anyText},
-	{"x-queue-leader-locator", Classic | Quorum | Stream, oneOf("invalid_queue_locator_arg", "client-local", "balanced", "random", "least-leaders")},
+	{"x-queue-leader-locator", Classic | Quorum | Stream, oneOf("invalid_queue_locator_arg")},
 	{"x-quorum-initial-group-size", Quorum, integerIn(1, unlimited)},
 	{"x-delivery-limit", Quorum, anything},
 	{"x-consumer-timeout", Quorum, integerIn(0, unlimited)},
 	{"x-consumer-disconnected-timeout", Quorum, integerIn(0, unlimited)},
-	{"x-delayed-retry-type", Quorum, oneOf("invalid_delayed_retry_type", "disabled", "all", "failed", "returned")},
+	{"x-delayed-retry-type", Quorum, oneOf("invalid_delayed_retry_type")},
 	{"x-delayed-retry-min", Quorum, integerIn(0, unlimited)},
 	{"x-delayed-retry-max", Quorum, integerIn(0, unlimited)},
 	{"x-delayed-retry-multiplier", Quorum, integerIn(1, maxRetryMultiplier)},
@@ -49,6 +49,16 @@ var queueArguments = append([]queueArgument{
 	{"x-stream-filter-size-bytes", Stream, anything},
 	{"x-group-key", Classic | Quorum, checkGroupKey},
 }, deduplicationArguments...)
+
+// choices has the valid values of the arguments that oneOf validates.
+var choices = map[string][]string{
+	"x-queue-type":           {"classic", "quorum", "stream"},
+	"x-dead-letter-strategy": {"at-most-once", "at-least-once"},
+	"x-overflow":             {"drop-head", "reject-publish", "reject-publish-dlx"},
+	"x-queue-mode":           {"default", "lazy"},
+	"x-queue-leader-locator": {"client-local", "balanced", "random", "least-leaders"},
+	"x-delayed-retry-type":   {"disabled", "all", "failed", "returned"},
+}
 
 // QueueArgumentNames returns the names of the arguments that a queue's declaration recognizes.
 func QueueArgumentNames() []string {

@@ -1,6 +1,7 @@
 package arguments
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -25,6 +26,34 @@ func suggestName(given string, known ...string) (remedy string) {
 		}
 	}
 	return remedy
+}
+
+// suggestValue says what to write for a queue argument that its validator has refused, where
+// RabbitMQ's reason does not.
+func suggestValue(f *table.Field, all []table.Field) string {
+	n, isInteger := f.Integer()
+	switch {
+	case isInteger && f.Name == "x-max-priority" && n > 255:
+		return "; the maximum is 255"
+	case isInteger && f.Name == "x-queue-version" && n >= 0:
+		return "; use 1 or 2"
+	case f.Tag != 'S':
+		return ""
+	case f.Name == "x-queue-type":
+		return cmp.Or(suggestName(string(f.Value), choices[f.Name]...), suggestChoices(choices[f.Name]))
+	case choices[f.Name] != nil:
+		return suggestChoices(choices[f.Name])
+	case f.Name == "x-max-age":
+		return "; use a number and one of Y, M, D, h, m and s"
+	case f.Name == "x-dead-letter-routing-key" && table.Find(all, "x-dead-letter-exchange") == nil:
+		return "; set x-dead-letter-exchange too"
+	}
+	return ""
+}
+
+func suggestChoices(values []string) string {
+	last := len(values) - 1
+	return "; use " + strings.Join(values[:last], ", ") + " or " + values[last]
 }
 
 func suggestPolicyKey(given string) string {

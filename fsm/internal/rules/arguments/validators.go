@@ -30,14 +30,14 @@ func boolean(f *table.Field, _ []table.Field) string {
 	return ""
 }
 
-// oneOf returns a validator that accepts the given strings. A %s in reason is replaced by the
+// oneOf returns a validator that accepts the argument's choices. A %s in reason is replaced by the
 // invalid value.
-func oneOf(reason string, texts ...string) func(*table.Field, []table.Field) string {
+func oneOf(reason string) func(*table.Field, []table.Field) string {
 	return func(f *table.Field, _ []table.Field) string {
 		switch {
 		case f.Tag != 'S':
 			return unacceptable(f)
-		case slices.Contains(texts, string(f.Value)):
+		case slices.Contains(choices[f.Name], string(f.Value)):
 			return ""
 		case strings.Contains(reason, "%s"):
 			return fmt.Sprintf(reason, f.Value)
