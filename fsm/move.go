@@ -6,6 +6,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/removal"
+	"github.com/warrenmq/warren/fsm/internal/rules/route"
 )
 
 func (s *state) applyMove(c *Move) Result {
@@ -112,7 +113,7 @@ func (s *state) moveDestinations(q *queue, m *Moved) ([]*queue, Result) {
 	}
 	queues := s.route(e, m.Message.RoutingKey, m.Message.Properties, fromMove)
 	if len(queues)+len(s.router.delays) == 0 {
-		return nil, noRoute(q.vhost, &m.Message)
+		return nil, noRoute(e, &m.Message)
 	}
 	return queues, Result{}
 }
@@ -133,8 +134,12 @@ func moveExchange(v *vhost, name string) (*exchange, Result) {
 	return e, Result{}
 }
 
-func noRoute(v *vhost, p *Publish) Result {
-	return refuse(NotFound, "no queue for key '%s' of exchange '%s' in vhost '%s'", p.RoutingKey, p.Exchange, v.name)
+func noRoute(e *exchange, p *Publish) Result {
+	r := refuse(NotFound, "no queue for key '%s' of exchange '%s' in vhost '%s'", p.RoutingKey, p.Exchange, e.vhost.name)
+	if e.routes == route.Headers {
+		r.Message += "; a headers exchange ignores keys, and no binding leads from the message's headers to a queue"
+	}
+	return r
 }
 
 // CheckMoveRoute returns the refusal that a Move of p through its exchange would get because p
@@ -161,7 +166,7 @@ func (m *Machine) CheckMoveRoute(p *Publish) Result {
 	if got.Enqueued+got.Full+got.Duplicates > 0 || got.Delay > 0 || got.Incomplete {
 		return Result{}
 	}
-	return noRoute(e.vhost, p)
+	return noRoute(e, p)
 }
 
 func (s *state) applyDeleteMessages(c *DeleteMessages) Result {

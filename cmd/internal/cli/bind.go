@@ -49,6 +49,9 @@ func (b *bind) Run(ctx context.Context, std Streams) error {
 			return err
 		}
 		warnAll(std.Err, declared(ctx, ch, b.table()).BindingWarnings())
+		if b.Key != "" && routesByHeaders(ctx, conn, b.Exchange) {
+			warn(std.Err, "--key has no effect: "+ignoresKeys)
+		}
 		if listed && before > 0 && b.hasCount(ctx, conn, before) {
 			noteIfPresent(std.Err, present, "the binding already exists")
 		}

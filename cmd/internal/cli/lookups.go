@@ -8,6 +8,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -55,6 +56,22 @@ func findRow[T any](ctx context.Context, list func(context.Context, string) ([]T
 
 func findVhost(ctx context.Context, conn *client.Connection, name string) presence {
 	return findRow(ctx, conn.Vhosts, name, func(r native.VhostRow) bool { return r.Name == name })
+}
+
+// ignoresKeys explains why a key has no effect on an exchange for which routesByHeaders is true.
+const ignoresKeys = "a headers exchange ignores keys, and matches a message's headers with the arguments of its bindings"
+
+// routesByHeaders reports whether an exchange is known to route as a headers exchange.
+func routesByHeaders(ctx context.Context, conn *client.Connection, name string) bool {
+	return name != "" && present == findRow(ctx, conn.Exchanges, name, func(r native.ExchangeRow) bool {
+		kind := r.Kind
+		if kind == "x-delayed-message" {
+			value, _ := amqp091.Table(r.Arguments).Lookup("x-delayed-type")
+			text, _ := value.Text()
+			kind = string(text)
+		}
+		return r.Name == name && kind == "headers"
+	})
 }
 
 // declared describes the arguments of an object, for its warnings.

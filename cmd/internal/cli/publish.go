@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,24 +46,16 @@ func (p *publish) Run(ctx context.Context, std Streams) error {
 	}
 	p.warnOfIgnoredFlags(std.Err, m)
 	var sum confirms
+	var hint string
 	err = p.withConnection(ctx, func(conn *client.Connection) error {
-		opening, cancel := context.WithTimeout(ctx, p.Timeout)
-		defer cancel()
-		ch, err := conn.Channel(opening)
-		if err != nil {
-			return p.explain(err)
+		err := p.sendAll(ctx, conn, m, bodies, &sum)
+		if sum.unrouted > 0 && err == nil || errors.Is(err, client.ErrReturned) {
+			hint = p.routingHint(ctx, conn)
 		}
-		for body, err := range bodies {
-			if err != nil {
-				// Wait for outstanding confirms, so that the reported count is complete.
-				return errors.Join(err, sum.wait(ctx, p, 0))
-			}
-			m.Body = body
-			if err := p.send(ctx, ch, m, &sum); err != nil {
-				return p.explain(err)
-			}
+		if err != nil && hint != "" {
+			return fmt.Errorf("%w%s", err, hint)
 		}
-		return sum.wait(ctx, p, 0)
+		return err
 	}, client.WithPublishWindow(publishWindow, client.DefaultWindowBytes))
 	if err != nil {
 		if sum.confirmed > 0 {
@@ -77,7 +70,7 @@ func (p *publish) Run(ctx context.Context, std Streams) error {
 	} else if sum.unrouted > 0 {
 		note = fmt.Sprintf(" (%d not routed to any queue)", sum.unrouted)
 		warn(std.Err, fmt.Sprintf("%d of %d messages reached no queue: check the exchange and the routing key; "+
-			"--mandatory makes this an error", sum.unrouted, sum.confirmed))
+			"--mandatory makes this an error%s", sum.unrouted, sum.confirmed, hint))
 	}
 	_, err = fmt.Fprintf(std.Out, "confirmed %d%s\n", sum.confirmed, note)
 	return err
@@ -88,6 +81,38 @@ var errNothingCancelled = errors.New("no delayed message has this exchange, rout
 func (p *publish) cancels() bool {
 	_, found := p.Header[client.DelayCancelHeader]
 	return found
+}
+
+// sendAll publishes m with each of the bodies, and waits for the confirms.
+func (p *publish) sendAll(ctx context.Context, conn *client.Connection, m client.Message,
+	bodies iter.Seq2[[]byte, error], sum *confirms) error {
+	opening, cancel := context.WithTimeout(ctx, p.Timeout)
+	defer cancel()
+	ch, err := conn.Channel(opening)
+	if err != nil {
+		return p.explain(err)
+	}
+	for body, err := range bodies {
+		if err != nil {
+			// Wait for outstanding confirms, so that the reported count is complete.
+			return errors.Join(err, sum.wait(ctx, p, 0))
+		}
+		m.Body = body
+		if err := p.send(ctx, ch, m, sum); err != nil {
+			return p.explain(err)
+		}
+	}
+	return sum.wait(ctx, p, 0)
+}
+
+// routingHint returns what to append to the report of an unroutable message, or "".
+func (p *publish) routingHint(ctx context.Context, conn *client.Connection) string {
+	ctx, cancel := context.WithTimeout(ctx, p.Timeout)
+	defer cancel()
+	if routesByHeaders(ctx, conn, p.Exchange) {
+		return "; " + ignoresKeys
+	}
+	return ""
 }
 
 func (p *publish) send(ctx context.Context, ch *client.Channel, m client.Message, sum *confirms) error {
