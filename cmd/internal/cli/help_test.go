@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/alecthomas/kong"
@@ -17,6 +18,17 @@ var (
 	shellWord       = regexp.MustCompile(`'[^']*'|\S+`)
 	flagInHelp      = regexp.MustCompile(`(?m)^ {2,6}(?:-[^h], )?--(?:\[no-\])?([\w-]+)`) // except --help
 )
+
+// These commands ignore SIGPIPE, so they see the failed write.
+func TestHelpIntoAClosedPipeIsSilent(t *testing.T) {
+	for _, command := range []string{"serve", "consume", "get"} {
+		var message strings.Builder
+		status := Main([]string{command, "--help"}, Streams{Out: failingOutput{syscall.EPIPE}, Err: &message})
+		if status != exitPipeClosed || message.Len() > 0 {
+			t.Errorf("%s: got status %d and message %q, want status %d and no message", command, status, &message, exitPipeClosed)
+		}
+	}
+}
 
 func TestHelpOfEveryCommand(t *testing.T) {
 	t.Chdir(t.TempDir())

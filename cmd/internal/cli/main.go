@@ -125,6 +125,9 @@ func MainWith(d *driver.Driver, args []string, std Streams) (status int) {
 		args = []string{"version"}
 	}
 	command, err := parser.Parse(args)
+	if errors.Is(err, syscall.EPIPE) { // the reader of the help has exited
+		return exitPipeClosed
+	}
 	if err != nil {
 		status = 2
 		help := parsedCommand(err)
