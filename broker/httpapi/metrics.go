@@ -100,7 +100,7 @@ var (
 	commit    = desc("commit_seconds", "Time from proposing a log entry to Raft until the leader has applied it.")
 	apply     = desc("apply_seconds", "Time to apply one committed log entry to this node's state machine.")
 	wait      = desc("propose_wait_seconds", "Time from submitting a command until its log entry is proposed to Raft.")
-	lost      = desc("connections_not_resumed_total", "AMQP connections on this node that were closed because they could not resume under a leader. "+
+	lost      = desc("connections_not_resumed_total", "Held connections on this node that were closed because they could not resume under a leader. "+
 		"The reason is no_leader, late (also after lost contact), outcome_unknown or refused.", "reason")
 	publishWait = desc("publish_wait_seconds_total", "Time for which connections had a publish waiting while this node was the leader, "+
 		"including waits in progress. The reasons are "+strings.Join(waits.Names(), ", ")+".", "reason")
@@ -175,11 +175,11 @@ var (
 		gauge("connections", "Open client connections that this node serves as the leader.", func(s *broker.Stats) float64 { return float64(s.Connections) }),
 		gauge("channels", "Open channels that this node serves as the leader.", func(s *broker.Stats) float64 { return float64(s.Channels) }),
 		gauge("consumers", "Consumers that this node serves as the leader.", func(s *broker.Stats) float64 { return float64(s.Consumers) }),
-		gauge("connections_held", "AMQP connections that this node has accepted and keeps open across leader changes.", func(s *broker.Stats) float64 { return float64(s.Resumable.Held) }),
-		counter("connections_resumed_total", "AMQP connections on this node that continued under a new leader, counted once per leader change.", func(s *broker.Stats) float64 { return float64(s.Resumable.Resumed) }),
-		gauge("connections_last_pause_seconds", "Time from this node's last contact with the previous leader until the current one served its AMQP connections. "+
+		gauge("connections_held", "AMQP, MQTT, STOMP and stream protocol connections that this node has accepted and keeps open across leader changes.", func(s *broker.Stats) float64 { return float64(s.Resumable.Held) }),
+		counter("connections_resumed_total", "Held connections on this node that continued under a new leader, counted once per leader change.", func(s *broker.Stats) float64 { return float64(s.Resumable.Resumed) }),
+		gauge("connections_last_pause_seconds", "Time from this node's last contact with the previous leader until the current one served its held connections. "+
 			"On an idle node, it includes up to 1 s before the failure.", func(s *broker.Stats) float64 { return s.Resumable.LastPause.Seconds() }),
-		gauge("leader_link_up", "1 while a leader serves the AMQP connections that this node holds; 0 after 2 s without contact.", func(s *broker.Stats) float64 { return oneIf(s.Resumable.Linked) }),
+		gauge("leader_link_up", "1 while a leader serves the connections that this node holds; 0 after 2 s without contact.", func(s *broker.Stats) float64 { return oneIf(s.Resumable.Linked) }),
 		gauge("queue_views", "Queues for which this node, as the leader, runs a dispatcher.", func(s *broker.Stats) float64 { return float64(s.Views) }),
 		gauge("publishers_blocked", "1 while a memory or disk alarm blocks publishing, otherwise 0.", func(s *broker.Stats) float64 { return oneIf(s.Blocked) }),
 		counter("connections_opened_total", "New client connections that this node admitted as the leader.", func(s *broker.Stats) float64 { return float64(s.ConnectionsOpened) }),

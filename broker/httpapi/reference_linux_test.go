@@ -62,7 +62,11 @@ func describeServed(h http.Handler, path string) map[string]description {
 	return served
 }
 
-// metricRows returns the table row of each metric, by name.
+// withFamilies is the prefix of the metrics whose table has a column for the family.
+const withFamilies = "rabbitmq_"
+
+// metricRows returns the table row of each metric, by name. A row names endpoints only if the metric
+// is an exception to the page's table of endpoints.
 func metricRows(h http.Handler) map[string]string {
 	totals, always := describeServed(h, metrics.Path), describeServed(h, metrics.DetailedPath)
 	selectedBy := map[string][]string{}
@@ -73,19 +77,20 @@ func metricRows(h http.Handler) map[string]string {
 	}
 	rows := map[string]string{}
 	for name, d := range describeServed(h, metrics.PerObjectPath) {
-		endpoints := "per-object"
-		if _, ok := totals[name]; ok {
-			endpoints = "default, per-object"
+		if _, ok := totals[name]; !ok {
+			d.help += " The default endpoint omits it."
 		}
 		if _, ok := always[name]; ok {
-			endpoints += ", detailed"
-		} else if selectedBy[name] != nil {
-			endpoints += ", detailed with " + strings.Join(selectedBy[name], " or ")
+			d.help += " The detailed endpoint always serves it."
+			delete(selectedBy, name)
 		}
 		if totals[name].labels != d.labels {
 			d.labels = "per object: " + d.labels
 		}
-		rows[name] = fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", name, d.kind, d.labels, d.help, endpoints)
+		rows[name] = fmt.Sprintf("| `%s` | %s | %s | %s |", name, d.kind, d.labels, d.help)
+		if selectedBy[name] != nil || strings.HasPrefix(name, withFamilies) {
+			rows[name] += " " + strings.Join(selectedBy[name], " or ") + " |"
+		}
 	}
 	return rows
 }
@@ -96,13 +101,17 @@ func TestReferenceIsCurrent(t *testing.T) {
 	for _, section := range []struct{ title, prefix string }{
 		{"Warren: single queues, streams, cursors and links", "warren_per_"},
 		{"Warren: nodes and the cluster", "warren_"},
-		{"RabbitMQ-compatible metrics", "rabbitmq_"},
+		{"RabbitMQ-compatible metrics", withFamilies},
 		{"Scrapes", "telemetry_"},
 	} {
-		want += "\n## " + section.title + "\n\n| Metric | Type | Labels | Meaning | Endpoints |\n|---|---|---|---|---|\n"
+		header := "| Metric | Type | Labels | Meaning |\n|---|---|---|---|\n"
+		if section.prefix == withFamilies {
+			header = "| Metric | Type | Labels | Meaning | Family |\n|---|---|---|---|---|\n"
+		}
+		want += "\n## " + section.title + "\n\n" + header
 		for _, name := range slices.Sorted(maps.Keys(rows)) {
 			if strings.HasPrefix(name, section.prefix) {
-				want += rows[name]
+				want += rows[name] + "\n"
 				delete(rows, name)
 			}
 		}
