@@ -3,6 +3,7 @@ package docs
 import (
 	"fmt"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -11,6 +12,9 @@ import (
 )
 
 const upgradingPage = "docs/upgrading.md"
+
+// versionRow matches a row of the table of versions, and captures its number and its highest level.
+var versionRow = regexp.MustCompile(`(?m)^\| (\d+\.\d+\.\d+)(?:-dev)? \| \w+ \| (\d+) \|$`)
 
 // The manual describes a new cluster, so only one page needs the history of releases.
 func TestOnlyUpgradingNamesLevelsAndReleases(t *testing.T) {
@@ -36,16 +40,47 @@ func TestOnlyUpgradingNamesLevelsAndReleases(t *testing.T) {
 }
 
 // The rollback procedure takes its feature level from the table of versions.
-func TestUpgradingListsThisVersionAndItsLevels(t *testing.T) {
+func TestUpgradingListsThisVersionAndItsLevel(t *testing.T) {
 	page := readFiles(t, ".md")[upgradingPage]
 	lastRow := fmt.Sprintf(`\n\| %s \| \w+ \| %d \|\n\n`, regexp.QuoteMeta(server.Version()), fsm.MaxFeatureLevel())
 	if !regexp.MustCompile(lastRow).MatchString(page) {
 		t.Errorf("the table of versions in %s does not end with version %s and level %d",
 			upgradingPage, server.Version(), fsm.MaxFeatureLevel())
 	}
-	for level := range fsm.MaxFeatureLevel() {
-		if !strings.Contains(page, fmt.Sprintf("\n| %d | ", level+1)) {
-			t.Errorf("the table of feature levels in %s lacks level %d", upgradingPage, level+1)
+}
+
+func TestUpgradingHasOneRowOfLevelsForEachVersion(t *testing.T) {
+	page := readFiles(t, ".md")[upgradingPage]
+	first := 1
+	for _, row := range versionRow.FindAllStringSubmatch(page, -1) {
+		last, _ := strconv.Atoi(row[2])
+		if last < first {
+			continue // the version added no level
+		}
+		levels := fmt.Sprintf("%d to %d", first, last)
+		if last == first {
+			levels = row[2]
+		}
+		if want := fmt.Sprintf("| %s | %s | ", levels, row[1]); !strings.Contains(page, "\n"+want) {
+			t.Errorf("the table of feature levels in %s has no row that begins with %q", upgradingPage, want)
+		}
+		first = last + 1
+	}
+	if got, want := first-1, int(fsm.MaxFeatureLevel()); got != want {
+		t.Errorf("the versions in %s reach level %d, want %d", upgradingPage, got, want)
+	}
+}
+
+// An operator who skips releases must be led to the notes of each one, wherever they are.
+func TestUpgradingLinksToTheNotesOfEveryRelease(t *testing.T) {
+	page := readFiles(t, ".md")[upgradingPage]
+	for _, row := range versionRow.FindAllStringSubmatch(page, -1) {
+		version := row[1]
+		if version == strings.TrimSuffix(server.Version(), "-dev") {
+			continue
+		}
+		if !strings.Contains(page, "\n* ["+version+"](") {
+			t.Errorf("%s does not list the notes for upgrading from %s", upgradingPage, version)
 		}
 	}
 }
