@@ -12,4 +12,7 @@
 // (rule 10).
 //
 // The lock confirms.mu follows that of the write buffer, and channel.mu is a leaf.
+//
+// The tests check the protocol frame by frame. Each has its own node in virtual time, unless it
+// needs TCP, a real disk or the resource usage of the process.
 package amqp

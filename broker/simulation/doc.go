@@ -8,6 +8,9 @@
 // the clients observed with package history. A seed determines the random choices, so changing the
 // order of random draws changes what every seed does. Goroutine scheduling is not deterministic.
 //
+// Unlike a killed process, a simulated crash discards unsynced data. Disks stall, but never for
+// long enough to end a node.
+//
 // Each node and client runs in its own goroutines, which have exited when Run returns.
 //
 // # Tests
@@ -39,7 +42,23 @@
 // at random. A ledger replays the committed log: each confirmed copy must be acknowledged by a client,
 // queued, trashed or counted as final, and be in only one place (rule 37).
 //
+// The ledger compares the stored copies before and after each entry with the clients' confirms and
+// acknowledgements, the counts of discards, and what each node reads from its files at the same
+// index. Only the cluster counts for a deleted or an internal queue, and for deletions from the
+// trash. In an entry that concerns one of these, another vhost's discard could therefore hide a
+// silent removal; -v prints the number of such entries. TestAccountingCoverage fails if the
+// workload stops reaching a reason or a restore.
+//
+// Two thirds of the seeds also run a trace, on every leader or on one node only. Between its gaps,
+// its steps must agree with what the native clients observe.
+//
 // Every eighth seed of TestSeeds and TestFailovers adds the clients of package mqttcheck, whose closes
 // are judged in the same way. With -mqtt, every seed does. Every fourth seed, or with -stream every
 // seed, adds those of package streamcheck.
+//
+// Two kinds of history must be linearizable: the operations on one queue under random faults, and
+// redeclarations that race with deletions, revoked permissions and a deposed leader.
+//
+// The tests named TestPlanted… inject bugs at run time, and TestMutants compiles them into the
+// source. They fail unless the checks find each one. docs/internals/testing.md has the commands.
 package simulation

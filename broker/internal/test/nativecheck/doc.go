@@ -14,6 +14,16 @@
 // or a kill of the leader is not a cause. A run in which the leader changed fails if no subscriber
 // resumed its session, unless each attempt has a cause.
 //
+// The timeline must show one of the following:
+//
+//   - [SameLeader]: the client's sockets were reset. Or the client was away for about 15 s, and the
+//     leader was slow, paused, or cut off from the client or from a majority.
+//   - [Late]: a freeze, or such a fault of the old or new leader, kept the client away for as long
+//     as a new leader waits. A lost queue needs 15 s.
+//   - [ClusterRestart]: every node was down between one leader and the next.
+//   - [NoLeader]: the client was away for 10 s, mostly without a reachable leader. This justifies
+//     only [client.ErrOutcomeUnknown].
+//
 // [Workload.Freeze] silences clients without closing their sockets. A freeze is a cause only if it
 // makes a client late for a new leader.
 //
