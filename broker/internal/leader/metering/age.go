@@ -32,7 +32,8 @@ func (m *Queues) MeasureAge(number uint64) time.Duration {
 }
 
 // onlyDelays reports whether no client consumes a queue, so that its messages are meant to wait until
-// their TTL dead-letters them.
+// their TTL dead-letters them. Gets are counted per leadership, so a new leader assumes the same of
+// a queue that is only polled, until the next get.
 func (m *Queues) onlyDelays(number uint64) bool {
 	if q, _ := m.Machine.QueueByNumber(number); q.HadConsumer {
 		return false
