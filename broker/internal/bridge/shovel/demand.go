@@ -85,7 +85,9 @@ func (t *transfer) roundOnDemand(changed <-chan struct{}) error {
 	return t.forwardRest()
 }
 
-// forwardRest forwards what a cancelled consumer has received.
+// forwardRest forwards what a cancelled consumer has received. RabbitMQ 3.9.0 to 3.9.10 may close the
+// connection when a quorum queue's consumer is cancelled with messages in flight; the link then
+// reconnects.
 func (t *transfer) forwardRest() error {
 	for t.consuming {
 		before := len(t.withheld)
