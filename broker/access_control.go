@@ -82,7 +82,7 @@ func (c *accessControl) permitStatus(id *auth.Identity) error {
 	switch {
 	case err != nil || !c.statusLogin:
 		return err
-	case !id.IsToken() && leader == "" && !c.replayed():
+	case !id.IsToken() && leader == "" && !c.replayed(): // the warren command recognizes the text's beginning
 		return errorf(NoLeader, "NO_LEADER - this node cannot check the login until it has found a leader; see its log")
 	case id.IsAnonymous():
 		return errorf(fsm.AccessRefused, "ACCESS_REFUSED - the cluster's status needs a login with the monitoring tag")

@@ -62,10 +62,12 @@ func (c Cluster) judgeLeader() Result {
 func (c Cluster) judgeMember(m native.MemberStatus) Result {
 	switch trouble := c.Status.Trouble(m); {
 	case m.State == native.StateUnreachable:
-		return Found(Peers, "%s at %s", trouble, cmp.Or(m.Raft, "an unknown address")).
-			As(Fail, "start the node; if it is running, read its log, and check that "+c.Status.NodeID+
-				" can reach the Raft and gossip addresses that it advertises; "+
-				"if it is gone for good, run warren cluster remove "+m.ID)
+		remedy := "start the node; if it is running, read its log, and check that " + c.Status.NodeID +
+			" can reach the Raft and gossip addresses that it advertises"
+		if c.Status.Leader != "" { // only a leader can remove a member
+			remedy += "; if it is gone for good, run warren cluster remove " + m.ID
+		}
+		return Found(Peers, "%s at %s", trouble, cmp.Or(m.Raft, "an unknown address")).As(Fail, remedy)
 	case m.LeftBehind() && m.DiskStall == "":
 		return Found(DiskSpace, "%s", trouble).As(Fail, "publishing continues with reduced redundancy; free some "+
 			"space or enlarge the disk, and keep the other nodes running until this one has caught up")

@@ -98,3 +98,11 @@ func TestClusterJudgesEachMemberByItsOwnFigures(t *testing.T) {
 	verify(t, find(t, results, "", Peers), Fail, "no leader")
 	verify(t, find(t, results, "", Clock), Skipped, "refused")
 }
+
+func TestRemovalIsNotAdvisedWithoutALeader(t *testing.T) {
+	c := Cluster{Status: native.ClusterStatus{NodeID: "n1", Members: []native.MemberStatus{
+		{ID: "n1", State: native.StateFollower}, {ID: "n2", State: native.StateUnreachable}}}}
+	if remedy := find(t, c.Check(time.Now()), "n2", Peers).Remedy; strings.Contains(remedy, "warren cluster remove") {
+		t.Errorf("the remedy %q needs a leader", remedy)
+	}
+}

@@ -102,5 +102,5 @@ func (s *Server) httpAuthProblems() []nodeinfo.Problem {
 	}
 	return []nodeinfo.Problem{{Runbook: "the-authentication-service-is-unavailable",
 		Summary: "the authentication service did not decide the last question at these URLs: " + strings.Join(failing, ", "),
-		Advice:  "see the node's log for the cause, or run warren doctor with its settings"}}
+		Advice:  "see the node's log for the cause"}}
 }

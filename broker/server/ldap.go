@@ -114,5 +114,5 @@ func (s *Server) ldapProblems() []nodeinfo.Problem {
 	}
 	return []nodeinfo.Problem{{Runbook: "the-ldap-directory-is-unavailable",
 		Summary: "no LDAP server could check the last login",
-		Advice:  "see the node's log for the cause, or run warren doctor with its settings"}}
+		Advice:  "see the node's log for the cause"}}
 }

@@ -275,7 +275,8 @@ func (a *Authenticator) checkToken(ctx context.Context, l Login) (*Identity, *Lo
 const (
 	wrongPassword = "wrong user name or password"
 	onlyLoopback  = "this user may only connect from localhost; see --loopback-users"
-	noLeader      = "this node cannot check the login because it cannot reach a leader or catch up with it"
+	// The beginning of noLeader is protocol: the warren command recognizes it.
+	noLeader = "this node cannot check the login because it cannot reach a leader or catch up with it"
 )
 
 // checkUser checks a login against the local state. A certificate or token has already proved the name.

@@ -46,10 +46,13 @@ func (s *clusterStatus) Run(ctx context.Context, std Streams) error {
 	})
 	switch {
 	case errors.Is(err, client.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded):
-		status = s.queryNodes(ctx)
+		var failures error
+		if status, failures = s.queryNodes(ctx); status.NodeID == "" {
+			return s.explainNoStatus(err, failures)
+		}
 	case errors.Is(err, client.ErrNotAllowed) || errors.Is(err, client.ErrAccessRefused) && s.login.anonymous():
 		// The status may be open to a client that cannot open a session.
-		if status = s.queryNodes(ctx); status.NodeID != "" {
+		if status, _ = s.queryNodes(ctx); status.NodeID != "" {
 			err = nil
 		}
 	}
@@ -66,6 +69,18 @@ func (s *clusterStatus) Run(ctx context.Context, std Streams) error {
 		return err
 	}
 	return errors.Join(printStatus(std.Out, status), err)
+}
+
+// explainNoStatus returns the error for a cluster in which neither a leader nor any other node has given
+// a status. It never refers to this command, as dialErr may.
+func (s *clusterStatus) explainNoStatus(dialErr, failures error) error {
+	switch {
+	case errors.Is(failures, errLoginUnchecked):
+		return s.noLeaderFound(fmt.Sprintf(": %v. Remedy: %s", failures, loginUncheckedRemedy))
+	case strings.HasSuffix(dialErr.Error(), seeClusterStatus):
+		return s.noLeaderFound(fmt.Sprintf(": the reachable nodes know no leader, and gave no status: %v", failures))
+	}
+	return dialErr
 }
 
 func printStatus(out io.Writer, status native.ClusterStatus) error {
@@ -136,19 +151,25 @@ func describeFeatureLevel(status native.ClusterStatus) string {
 	return fmt.Sprintf("feature level %d of %d: %s", level, newest, strings.Join(blockers, ", "))
 }
 
-// queryNodes asks each server for its view of the cluster and merges the responses.
-func (s *clusterStatus) queryNodes(ctx context.Context) native.ClusterStatus {
+// queryNodes asks each server for its view of the cluster and merges the responses. The error
+// describes each server that gave none.
+func (s *clusterStatus) queryNodes(ctx context.Context) (native.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusQueryTimeout)
 	defer cancel()
 	servers, _ := s.servers() // already validated when dialing the leader
 	options, _ := s.options() // likewise
 	responses := make([]native.ClusterStatus, len(servers))
+	failures := make([]error, len(servers))
 	var wg sync.WaitGroup
 	for i, server := range servers {
-		wg.Go(func() { responses[i], _ = client.StatusOf(ctx, server, options...) })
+		wg.Go(func() {
+			var err error
+			responses[i], err = client.StatusOf(ctx, server, options...)
+			failures[i] = s.explainStatus(server, err)
+		})
 	}
 	wg.Wait()
-	return mergeStatuses(responses)
+	return mergeStatuses(responses), joinFailures(failures)
 }
 
 // mergeStatuses returns the most recent of the nodes' cluster statuses. If that status lists a

@@ -179,6 +179,9 @@ func withPort(host, port string) string {
 	return net.JoinHostPort(host, port)
 }
 
+// seeClusterStatus ends the error for nodes that know no leader.
+const seeClusterStatus = " (see warren cluster status)"
+
 // lastDialError returns the cause of the last failed connection attempt, prefixed with a colon, or
 // "" if err does not contain one.
 func lastDialError(err error) string {
@@ -186,7 +189,7 @@ func lastDialError(err error) string {
 		for _, e := range all.Unwrap() {
 			// A node responded, but it knows no leader.
 			if e != client.ErrNoLeader && e.Error() == client.ErrNoLeader.Error() {
-				return ": the reachable nodes know no leader; a majority of the nodes must be running (see warren cluster status)"
+				return ": the reachable nodes know no leader; a majority of the nodes must be running" + seeClusterStatus
 			}
 			if !errors.Is(e, client.ErrNoLeader) && !errors.Is(e, context.DeadlineExceeded) {
 				return ": " + e.Error()
@@ -219,6 +222,11 @@ func (t *target) explainDial(err error) error {
 	return t.explain(err)
 }
 
+// noLeaderFound returns the error for a dial that has timed out. detail is appended to its text.
+func (t *target) noLeaderFound(detail string) error {
+	return fmt.Errorf("%w was found within %v through %s%s", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), detail)
+}
+
 // explain rewrites timeouts, cancellation, refusals and a missing virtual host as actionable
 // messages.
 func (t *target) explain(err error) error {
@@ -229,10 +237,10 @@ func (t *target) explain(err error) error {
 		strings.HasPrefix(last, ": NO_LEADER - the authentication service is unavailable")):
 		return fmt.Errorf("could not log in within %v%s", t.Timeout, last)
 	case timedOut && strings.HasPrefix(last, ": the leader is ") && strings.Contains(last, ", which cannot be reached"):
-		return fmt.Errorf("%w was found within %v through %s%s; if the leader is running, give --servers an address "+
-			"that leads to it, such as a port forward", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), last)
+		return t.noLeaderFound(last + "; if the leader is running, give --servers an address " +
+			"that leads to it, such as a port forward")
 	case timedOut && errors.Is(err, client.ErrNoLeader):
-		return fmt.Errorf("%w was found within %v through %s%s", client.ErrNoLeader, t.Timeout, strings.Join(t.Servers, ", "), last)
+		return t.noLeaderFound(last)
 	case brokerMessage(err) == "NOT_ALLOWED - vhost "+t.Vhost+" not found":
 		return fmt.Errorf("%w: select another with --vhost, or create it with warren declare vhost", err)
 	case tlsHint(err) != "":

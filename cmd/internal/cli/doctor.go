@@ -126,7 +126,7 @@ func (d *doctorCommand) checkOwnNode(ctx context.Context, login *credentials, re
 	}
 	cluster, err := ownNode(settings, login, d.TLS).inspect(ctx)
 	if err != nil {
-		return append(results, doctor.Unreachable(err)), true
+		return append(results, unreadStatus(err)), true
 	}
 	results = append(results, cluster.Check(time.Now())...)
 	if len(cluster.Status.Members) == 0 {
@@ -163,14 +163,23 @@ func (d *doctorCommand) checkRemote(ctx context.Context, login *credentials) ([]
 		}
 		inspect = func(ctx context.Context, address string) (diagnosis.Cluster, error) {
 			cluster, err := inspectNative(ctx, address, login)
-			return cluster, d.explainDial(err)
+			return cluster, d.explainStatus(address, err)
 		}
 	}
 	cluster, err := firstCluster(ctx, addresses, inspect)
 	if err != nil {
-		return []diagnosis.Result{doctor.Unreachable(err)}, nil
+		return []diagnosis.Result{unreadStatus(err)}, nil
 	}
 	return cluster.Check(time.Now()), nil
+}
+
+// unreadStatus returns the result for a cluster of which no node has given its status.
+func unreadStatus(err error) diagnosis.Result {
+	result := doctor.Unreachable(err)
+	if errors.Is(err, errLoginUnchecked) {
+		result.Remedy = loginUncheckedRemedy
+	}
+	return result
 }
 
 // report prints the results, and returns an error if any counts as a failure.

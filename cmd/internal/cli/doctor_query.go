@@ -113,7 +113,11 @@ func (n nodeClient) send(ctx context.Context, method, path string) (*http.Respon
 	case code == http.StatusConflict:
 		return nil, fmt.Errorf("%s is already recording a CPU profile", n.address)
 	}
-	return nil, fmt.Errorf("%s refused the request: %s", n.address, refusalText(response))
+	refusal := refusalText(response)
+	if saysLoginUnchecked(refusal) {
+		return nil, loginUnchecked(n.address)
+	}
+	return nil, fmt.Errorf("%s refused the request: %s", n.address, refusal)
 }
 
 // get decodes the JSON at a path into the value that into points to.
@@ -179,7 +183,7 @@ func firstCluster(ctx context.Context, addresses []string,
 	if best := slices.MaxFunc(clusters, func(a, b diagnosis.Cluster) int { return rank(a) - rank(b) }); rank(best) > 0 {
 		return best, nil
 	}
-	return diagnosis.Cluster{}, cmp.Or(cmp.Or(failures...), errors.New("the response names no node"))
+	return diagnosis.Cluster{}, cmp.Or(joinFailures(failures), errors.New("the response names no node"))
 }
 
 // fullRank is the rank of an answer that no other can improve on.
