@@ -40,13 +40,13 @@ const statusQueryTimeout = 4 * time.Second
 // reachable nodes report and returns an error that says how to recover.
 func (s *clusterStatus) Run(ctx context.Context, std Streams) error {
 	var status native.ClusterStatus
+	var failures error
 	err := s.administer(ctx, func(ctx context.Context, conn *client.Connection) (err error) {
 		status, err = conn.ClusterStatus(ctx)
 		return err
 	})
 	switch {
 	case errors.Is(err, client.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded):
-		var failures error
 		if status, failures = s.queryNodes(ctx); status.NodeID == "" {
 			return s.explainNoStatus(err, failures)
 		}
@@ -59,6 +59,8 @@ func (s *clusterStatus) Run(ctx context.Context, std Streams) error {
 	switch {
 	case status.NodeID == "": // no node responded
 		return err
+	case len(status.Members) == 0 && errors.Is(failures, errLoginUnchecked): // only nodes without data have answered
+		err = fmt.Errorf("%s; %w. Remedy: %s", status.Advice(), failures, loginUncheckedRemedy)
 	case status.Leader == "":
 		err = errors.New(status.Advice())
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -166,9 +167,12 @@ func (d *doctorCommand) checkRemote(ctx context.Context, login *credentials) ([]
 			return cluster, d.explainStatus(address, err)
 		}
 	}
-	cluster, err := firstCluster(ctx, addresses, inspect)
-	if err != nil {
-		return []diagnosis.Result{unreadStatus(err)}, nil
+	cluster, failures := firstCluster(ctx, addresses, inspect)
+	switch {
+	case cluster.Status.NodeID == "":
+		return []diagnosis.Result{unreadStatus(cmp.Or(failures, errors.New("the response names no node")))}, nil
+	case len(cluster.Status.Members) == 0 && errors.Is(failures, errLoginUnchecked): // only nodes without data have answered
+		return append([]diagnosis.Result{unreadStatus(failures)}, cluster.Check(time.Now())...), nil
 	}
 	return cluster.Check(time.Now()), nil
 }

@@ -165,7 +165,8 @@ func ownHTTP(s native.ClusterStatus) (string, error) {
 }
 
 // firstCluster inspects all addresses at once. It returns the first answer that has a leader and
-// figures, or else the best of the others.
+// figures, or else the best of the others, which is zero if there is none. The error describes the
+// addresses that gave no answer.
 func firstCluster(ctx context.Context, addresses []string,
 	inspect func(context.Context, string) (diagnosis.Cluster, error)) (diagnosis.Cluster, error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -180,24 +181,23 @@ func firstCluster(ctx context.Context, addresses []string,
 		})
 	}
 	work.Wait()
-	if best := slices.MaxFunc(clusters, func(a, b diagnosis.Cluster) int { return rank(a) - rank(b) }); rank(best) > 0 {
-		return best, nil
-	}
-	return diagnosis.Cluster{}, cmp.Or(joinFailures(failures), errors.New("the response names no node"))
+	return slices.MaxFunc(clusters, func(a, b diagnosis.Cluster) int { return rank(a) - rank(b) }), joinFailures(failures)
 }
 
 // fullRank is the rank of an answer that no other can improve on.
-const fullRank = 3
+const fullRank = 4
 
-// rank orders answers: none, without a leader, without figures, and complete.
+// rank orders answers: none, from outside a cluster, without a leader, without figures, and complete.
 func rank(c diagnosis.Cluster) int {
 	switch {
 	case c.Status.NodeID == "":
 		return 0
-	case c.Status.Leader == "":
+	case len(c.Status.Members) == 0:
 		return 1
-	case len(c.Diagnostics) == 0:
+	case c.Status.Leader == "":
 		return 2
+	case len(c.Diagnostics) == 0:
+		return 3
 	}
 	return fullRank
 }

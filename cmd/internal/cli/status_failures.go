@@ -13,8 +13,8 @@ import (
 var errLoginUnchecked = errors.New("cannot check the login without a leader")
 
 // loginUncheckedRemedy is the next step after errLoginUnchecked.
-const loginUncheckedRemedy = "start the stopped nodes, or restore the network, until a majority is connected; " +
-	"each node's log says which nodes it cannot reach; if the data of a majority is lost for good, " +
+const loginUncheckedRemedy = "check each node with warren health, which needs no login; start the stopped nodes, " +
+	"or restore the network, until a majority is connected; if the data of a majority is lost for good, " +
 	"stop a surviving node and run warren recover on it"
 
 // saysLoginUnchecked reports whether a node's refusal, over HTTP or the native protocol, stands for

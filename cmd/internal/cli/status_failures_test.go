@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,19 +13,28 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
 
-func TestNodeThatRestartsAloneExplainsWhyItShowsNoStatus(t *testing.T) {
+// startWithStatusLogin forms a cluster of three whose status needs a login, and directs commands to it.
+func startWithStatusLogin(t *testing.T) *localcluster.Nodes {
+	t.Helper()
 	t.Setenv(asProgram, "1")
 	exe, err := os.Executable()
 	must(t, err)
 	all, err := localcluster.New(exe, t.TempDir(), 3, "--status-access=login")
 	must(t, err)
-	defer all.StopAll()
+	t.Cleanup(all.StopAll)
 	must(t, all.StartAll())
-	servers := all.Servers()
-	t.Setenv("WARREN_SERVERS", strings.Join(servers, ","))
+	t.Setenv("WARREN_SERVERS", strings.Join(all.Servers(), ","))
 	t.Setenv("WARREN_USER", builtInLogin)
 	t.Setenv("WARREN_PASSWORD", builtInLogin)
-	eventuallyPrints(t, "cluster status --timeout=1m", "n3    ")
+	for _, address := range all.HTTP() {
+		eventuallyPrints(t, "doctor --http "+address, "leads a cluster of 3")
+	}
+	return all
+}
+
+func TestNodeThatRestartsAloneExplainsWhyItShowsNoStatus(t *testing.T) {
+	all := startWithStatusLogin(t)
+	servers := all.Servers()
 	for _, id := range []string{"n1", "n2", "n3"} {
 		must(t, all.Kill(id))
 	}
@@ -69,4 +79,25 @@ func eventuallyPrints(t *testing.T, line string, want ...string) (printed string
 func TestStatusKeepsTheHintAboutAWrongPort(t *testing.T) {
 	node := startNode(t, anyPorts(t.TempDir())...)
 	eventuallyPrints(t, "cluster status --timeout=500ms --servers "+node.http, "give the native address")
+}
+
+func TestEmptiedNodeDoesNotHideTheSurvivor(t *testing.T) {
+	all := startWithStatusLogin(t)
+	for _, id := range []string{"n1", "n2"} {
+		must(t, all.Kill(id))
+	}
+	args := all.Processes()[0].Args
+	must(t, os.RemoveAll(args[slices.Index(args, "--data-dir")+1]))
+	must(t, all.Start("n1"))
+	eventuallyPrints(t, "cluster status --timeout=200ms --servers "+all.Servers()[0], "not in a cluster yet")
+	commands := []string{"cluster status --timeout=200ms", "doctor"}
+	for _, line := range commands {
+		eventuallyPrints(t, line, "start at least 1 of n1, n2", "warren recover")
+	}
+
+	must(t, all.Kill("n3"))
+	must(t, all.Start("n3"))
+	for _, line := range commands {
+		eventuallyPrints(t, line, "not in a cluster yet", all.Servers()[2]+" is running, but", "warren recover")
+	}
 }
