@@ -1,10 +1,12 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
@@ -18,6 +20,15 @@ func TestExitStatusOfAStateMachineFailureFollowsItsCause(t *testing.T) {
 		if got := ExitCode(s.wait(t.Context())); got != want {
 			t.Errorf("%v: got exit status %d, want %d", cause, got, want)
 		}
+	}
+}
+
+// The last line that a failed node prints must name the cause.
+func TestFailureIsNotFollowedByTheCancelledShutdown(t *testing.T) {
+	s := &Server{watch: vfs.NewWatch(vfs.OS{}, time.Minute)}
+	err := s.stopWithTimeout(syscall.EIO, func(error) error { return fmt.Errorf("stopping the node: %w", context.Canceled) })
+	if got, want := err.Error(), syscall.EIO.Error(); got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -74,6 +75,9 @@ func (s *Server) stopWithTimeout(cause error, shutdown func(error) error) error 
 	defer timer.Stop()
 	select {
 	case err := <-done:
+		if cause != nil && errors.Is(err, context.Canceled) { // a failed node does not wait for its components
+			return cause
+		}
 		return errors.Join(cause, err)
 	case <-timer.C:
 	}
