@@ -8,7 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/httpapi"
 )
 
-// The thresholds. Keep docs/reference/diagnostics.md in step.
+// The thresholds. Keep docs/operate/doctor.md#checks in step.
 const (
 	slowFsync   = 25 * time.Millisecond
 	failedFsync = 500 * time.Millisecond
