@@ -195,7 +195,7 @@ extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
 
-# Runs an archiver in its own pod. See docs/operate/disaster-recovery.md. The default of
+# Runs an archiver in its own pod. See docs/operate/backup.md. The default of
 # settings.log-retention-bytes is then a tenth of persistence.size.
 archive:
   to: ""  # such as s3://BUCKET/PREFIX; empty runs none
