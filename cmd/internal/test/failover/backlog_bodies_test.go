@@ -106,7 +106,7 @@ func TestBacklogSurvivors(t *testing.T) {
 	}
 	report(fmt.Sprintf("%d messages, %d KiB, %v after the drain", left, left*size>>10, shrunk.Sub(drained).Round(time.Second)))
 	for _, n := range c.nodes {
-		if bound := int64(2*left*size + 400<<20); n.diskBytes() > bound { // as docs/operate/sizing.md states
+		if bound := int64(2*left*size + 400<<20); n.diskBytes() > bound { // as docs/operate/disks.md states
 			t.Errorf("%s uses more than %d MiB", n.id, bound>>20)
 		}
 	}
