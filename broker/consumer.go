@@ -329,7 +329,10 @@ func (ch *Channel) Cancel(ctx context.Context, tag string) error {
 	if c == nil {
 		return nil
 	}
-	return ch.session.submissions.WaitFor(ctx, ch.session.leave(c))
+	if err := ch.session.submissions.WaitFor(ctx, ch.session.leave(c)); err != nil {
+		return err
+	}
+	return c.Dispatcher.Unsubscribed(ctx, &c.Consumer)
 }
 
 // CancelAndRelease is like Cancel, but also requeues the consumer's deliveries as unseen.

@@ -57,15 +57,6 @@ func (s *Session) DeleteQueueIf(ctx context.Context, name string, only DeleteCon
 		}
 		defer unblock()
 	}
-	if d.IsStream() && s.machine.CheckFeatureLevel(fsm.KeepStreamEnd{}).Code == fsm.OK {
-		release, remote := d.PrepareStreamDeletion()
-		defer release()
-		if remote { // not in the session's queue, where the next leader would take it for the whole deletion
-			if _, err := s.leadership.system.Call(ctx, fsm.KeepStreamEnd{Queue: info.Number}); err != nil {
-				return 0, err
-			}
-		}
-	}
 	c := fsm.DeleteQueue{Vhost: s.Vhost.Number, Name: name, Number: info.Number, IfEmpty: only.Empty, Session: ownerOf(s)}
 	r, err := s.removeReady(ctx, d, func(unacked []fsm.Run) fsm.Command {
 		if !countsUnacked {

@@ -315,8 +315,8 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyAppendToStream(c)
 	case *StoreOffset:
 		return s.applyStoreOffset(c)
-	case *KeepStreamEnd:
-		s.applyKeepStreamEnd(c)
+	case *CountSubscription:
+		s.applyCountSubscription(c)
 	case *DeleteStreamName:
 		return s.applyDeleteStreamName(c)
 	case *PutShovelPosition:

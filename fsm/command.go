@@ -96,7 +96,7 @@ type (
 	AppendToStream        = command.AppendToStream
 	StoreOffset           = command.StoreOffset
 	DeleteStreamName      = command.DeleteStreamName
-	KeepStreamEnd         = command.KeepStreamEnd
+	CountSubscription     = command.CountSubscription
 	StreamNameKind        = command.StreamNameKind
 	RecordClient          = command.RecordClient
 	LeaderResumed         = command.LeaderResumed
@@ -219,7 +219,7 @@ const (
 	OpAppendToStream        = command.OpAppendToStream
 	OpStoreOffset           = command.OpStoreOffset
 	OpDeleteStreamName      = command.OpDeleteStreamName
-	OpKeepStreamEnd         = command.OpKeepStreamEnd
+	OpCountSubscription     = command.OpCountSubscription
 	OpRecordClient          = command.OpRecordClient
 	OpLeaderResumed         = command.OpLeaderResumed
 	OpSteps                 = command.OpSteps

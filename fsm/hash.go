@@ -58,6 +58,9 @@ func (q *queue) digestWithoutMessages() uint64 {
 	if q.uncountedUpto != 0 {
 		h = digest.Mix(digest.Bools(h, false), q.uncountedUpto)
 	}
+	if q.subscriptions != (subscriptions{}) {
+		h = digest.Mix(digest.Mix(digest.String(h, "subscriptions"), q.subscriptions.Begun), q.subscriptions.Ended)
+	}
 	if q.paused {
 		h = digest.Bools(h, true)
 	}

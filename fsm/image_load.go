@@ -41,6 +41,7 @@ func (i *image) fill(s *state, messages map[uint64]*msgstore.Queue) error {
 	return l.run(i.loadExchanges, i.earlierTTLs.load, i.makeQueues,
 		// The fields of queues.
 		i.v17.Marks.load, i.mqttQueues.load, i.holds.load, i.workQueues.loadPaused, i.v30.Uncounted.load, i.trash.load,
+		i.streamEnds.loadSubscriptions,
 		i.insertQueues,
 		// What refers to queues.
 		i.mqttQueues.pair, i.loadBindings, i.streams.load, i.streamNames.load, i.loadProducers, i.loadUploadsAndWindows,

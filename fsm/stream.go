@@ -30,7 +30,7 @@ func (s *state) forgetStream(q *queue) {
 		s.charge(q.vhost, c.size(), -1)
 	}
 	s.charge(q.vhost, s.streamNames.DeleteStream(q.number), -1)
-	s.updateStreamEnd(q)
+	s.keepStreamEnd(q)
 	delete(s.streams, q.number)
 }
 

@@ -17,7 +17,7 @@ func (w *harness) replaceStream() uint64 {
 
 func TestNewStreamContinuesAKeptEnd(t *testing.T) {
 	w, s := newStreamHarness(t)
-	w.do(appendOf(s, "", 0, "a"), KeepStreamEnd{Queue: s}, appendOf(s, "", 0, "b"))
+	w.do(appendOf(s, "", 0, "a"), CountSubscription{Queue: s}, appendOf(s, "", 0, "b"))
 	w.reload()
 	s = w.replaceStream()
 	w.reload()
@@ -37,6 +37,35 @@ func TestNewStreamContinuesAKeptEnd(t *testing.T) {
 	w.is("after the TTL", w.streamInfo(w.replaceStream()).First, uint64(1))
 }
 
+func TestEndIsKeptUnlessEverySubscriptionHasEnded(t *testing.T) {
+	for name, tc := range map[string]struct {
+		begun, ended int
+		present      bool
+		first        uint64
+	}{
+		"only other consumers":     {present: true, first: 1},
+		"all have ended":           {begun: 2, ended: 2, first: 1},
+		"one was disconnected":     {begun: 2, ended: 1, first: 2},
+		"an end was counted twice": {begun: 2, ended: 2, present: true, first: 2},
+	} {
+		w, s := newStreamHarness(t)
+		w.do(appendOf(s, "", 0, "a"), ConsumerPresence{Queue: s, Present: tc.present})
+		for i := range tc.begun + tc.ended {
+			w.do(CountSubscription{Queue: s, Ended: i >= tc.begun})
+		}
+		w.reload()
+		w.is(name, w.streamInfo(w.replaceStream()).First, tc.first)
+	}
+}
+
+func TestRestoredStreamKeepsItsSubscriptions(t *testing.T) {
+	w, s := newStreamHarness(t)
+	w.do(appendOf(s, "", 0, "a"), CountSubscription{Queue: s})
+	restored := newTarget(t)
+	restored.restoreFrom(w, FinishRestore{})
+	w.is("the first sequence", restored.streamInfo(restored.replaceStream()).First, uint64(2))
+}
+
 func TestKeptEndsAreBoundedAndDeleted(t *testing.T) {
 	w, s := newStreamHarness(t)
 	kept := func() int { return len(stateOf(w.Machine).streamEnds.View().Values()) }
@@ -44,18 +73,20 @@ func TestKeptEndsAreBoundedAndDeleted(t *testing.T) {
 	for i := range streamend.Max {
 		declare = append(declare, streamNamed(fmt.Sprint(i)))
 	}
-	for _, r := range w.do(declare...) {
-		keep = append(keep, KeepStreamEnd{Queue: r.Queue})
+	for i, r := range w.do(declare...) {
+		keep = append(keep, CountSubscription{Queue: r.Queue}, DeleteQueue{Vhost: 1, Name: fmt.Sprint(i)})
 	}
 	w.do(keep...)
 	w.now++
-	w.do(appendOf(s, "", 0, "a"), KeepStreamEnd{Queue: s})
+	w.do(appendOf(s, "", 0, "a"), CountSubscription{Queue: s})
+	s = w.replaceStream()
 	w.is("ends at the limit", kept(), streamend.Max)
-	w.is("the newest", w.streamInfo(w.replaceStream()).First, uint64(2))
+	w.is("the newest", w.streamInfo(s).First, uint64(2))
 
 	w.now += streamend.TTL
-	w.do(keep[0])
-	w.is("ends after two have expired", kept(), streamend.Max-1)
+	w.do(CountSubscription{Queue: s})
+	w.do(CountSubscription{Queue: w.replaceStream()})
+	w.is("ends after two have expired", kept(), streamend.Max-2)
 	w.is("deletion", w.one(DeleteVhost{Name: "/"}).Message, "")
 	w.is("ends without their vhost", kept(), 0)
 }

@@ -105,7 +105,7 @@ const (
 	OpAppendToStream        Opcode = 131
 	OpStoreOffset           Opcode = 132
 	OpDeleteStreamName      Opcode = 133
-	OpKeepStreamEnd         Opcode = 134
+	OpCountSubscription     Opcode = 134
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -218,7 +218,7 @@ func init() {
 		OpAppendToStream:        {level: feature.StreamProtocol, decode: decodeAppendToStream},
 		OpStoreOffset:           {level: feature.StreamProtocol, decode: decodeStoreOffset},
 		OpDeleteStreamName:      {level: feature.StreamProtocol, decode: decodeDeleteStreamName},
-		OpKeepStreamEnd:         {level: feature.StreamProtocol, decode: decodeKeepStreamEnd},
+		OpCountSubscription:     {level: feature.StreamProtocol, decode: decodeCountSubscription},
 	}
 }
 

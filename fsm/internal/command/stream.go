@@ -164,17 +164,21 @@ func decodeDeleteStreamName(d *Decoder) Command {
 	return &DeleteStreamName{Queue: queue, Kind: StreamNameKind(kind), Name: d.Str()}
 }
 
-// KeepStreamEnd precedes the deletion of a stream whose consumers keep their own positions. For a
-// minute, a new stream of its name then continues its offsets. It does nothing if the stream is missing.
-type KeepStreamEnd struct{ Queue uint64 }
-
-func (KeepStreamEnd) opcode() Opcode { return OpKeepStreamEnd }
-
-func (c KeepStreamEnd) appendTo(b []byte) []byte {
-	return wire.AppendUint(wire.AppendArray(b, 1), c.Queue)
+// CountSubscription records that a consumer of the stream protocol has subscribed to a stream, or has
+// unsubscribed at its own request. Any other consumer may still resume at its offset, which a new stream
+// of that name therefore does not use again. The command does nothing if the stream is missing.
+type CountSubscription struct {
+	Queue uint64
+	Ended bool
 }
 
-func decodeKeepStreamEnd(d *Decoder) Command {
-	d.ExpectArray(1)
-	return &KeepStreamEnd{Queue: d.Uint()}
+func (CountSubscription) opcode() Opcode { return OpCountSubscription }
+
+func (c CountSubscription) appendTo(b []byte) []byte {
+	return wire.AppendBool(wire.AppendUint(wire.AppendArray(b, 2), c.Queue), c.Ended)
+}
+
+func decodeCountSubscription(d *Decoder) Command {
+	d.ExpectArray(2)
+	return &CountSubscription{Queue: d.Uint(), Ended: d.Bool()}
 }

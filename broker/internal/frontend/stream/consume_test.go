@@ -160,6 +160,29 @@ func TestPositionInADeletedStreamSkipsNothingOfItsSuccessor(t *testing.T) {
 	}
 }
 
+func TestConsumerThatIsReconnectingSkipsNothingOfAReplacedStream(t *testing.T) {
+	for name, disconnect := range map[string]func(*cluster, *client){
+		"its node, the leader, fails": func(c *cluster, _ *client) { c.changeLeader() },
+		"its socket closes":           func(_ *cluster, a *client) { a.Abort() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, func(c *cluster, other *client) {
+				c.write("s", "a", "b")
+				a := c.connect(c.Leader())
+				c.ok(a.Subscribe(0, "s", first, 1))
+				a.expect("chunk 0 at 0 [a b]")
+				disconnect(c, a)
+				c.ok(other.Subscribe(0, "s", first, 0))
+				c.ok(other.Unsubscribe(0))
+				pass(2 * time.Minute)
+				c.replaceStream(func() {})
+				c.write("s", "c", "d", "e")
+				c.expectStream(streamtest.At(2), "chunk 0 at 2 [c d e]")
+			})
+		})
+	}
+}
+
 func TestDeletionUnderAConsumerSurvivesALeaderKillAtAnyPoint(t *testing.T) {
 	for step := range time.Duration(20) {
 		run(t, func(c *cluster, a *client) {
@@ -177,23 +200,29 @@ func TestDeletionUnderAConsumerSurvivesALeaderKillAtAnyPoint(t *testing.T) {
 	}
 }
 
-func TestRedeclaredStreamStartsAtZeroUnlessConsumersWereDropped(t *testing.T) {
+func TestRedeclaredStreamStartsAtZeroUnlessConsumersMayResume(t *testing.T) {
 	run(t, func(c *cluster, a *client) {
+		expectFirst := func(body string) {
+			c.Helper()
+			c.write("s", body)
+			c.ok(a.Subscribe(0, "s", first, 1))
+			a.expect("chunk 0 at 0 [" + body + "]")
+		}
 		c.write("s", "a")
-		c.ok(a.Subscribe(0, "s", first, 0))
-		c.ok(a.Unsubscribe(0))
 		ch := c.amqp091()
 		c.ok(ch.Qos(1, 0, false))
 		_, err := ch.Consume("s", "", false, false, false, false, nil)
 		c.ok(err)
 		c.replaceStream(func() {})
-		c.write("s", "b")
-		c.expectStream(first, "chunk 0 at 0 [b]")
+		expectFirst("after AMQP")
 
-		c.ok(a.Subscribe(0, "s", first, 0))
+		c.ok(a.Unsubscribe(0))
+		c.replaceStream(func() {})
+		expectFirst("after Unsubscribe")
+
 		c.replaceStream(func() { pass(61 * time.Second) })
-		c.write("s", "c")
-		c.expectStream(first, "chunk 0 at 0 [c]")
+		a.expect("dropped s 6")
+		expectFirst("after a minute")
 	})
 }
 

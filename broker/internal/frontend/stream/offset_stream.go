@@ -9,7 +9,8 @@ import (
 
 // This file decides to which stream an offset belongs. A consumer of a deleted stream keeps storing
 // offsets while it closes, and its connection can tell that they are not meant for a new stream of that
-// name. Other connections cannot, and rely on fsm.KeepStreamEnd.
+// name. Other connections cannot, and rely on the new stream not using those offsets again; see
+// fsm.CountSubscription.
 
 // maxReadStreams is the number of readStreams at which a connection forgets the dropped ones.
 const maxReadStreams = 512

@@ -220,11 +220,6 @@ func (d *Dispatcher) BlockJoins() (unblock func(), ok bool) {
 	if d.deleting != nil || d.consumers.n+d.joining > 0 {
 		return nil, false
 	}
-	return d.blockJoins(), true
-}
-
-// blockJoins makes Join wait until unblock is called. The caller holds mu, and deleting is nil.
-func (d *Dispatcher) blockJoins() (unblock func()) {
 	deleting := make(chan struct{})
 	d.deleting = deleting
 	return func() {
@@ -232,5 +227,5 @@ func (d *Dispatcher) blockJoins() (unblock func()) {
 		d.deleting = nil
 		d.mu.Unlock()
 		close(deleting)
-	}
+	}, true
 }

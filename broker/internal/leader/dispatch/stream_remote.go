@@ -3,6 +3,9 @@ package dispatch
 import (
 	"context"
 	"slices"
+
+	"github.com/warrenmq/warren/broker/internal/leader/proposer"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // Remote describes a consumer that its own node serves, from that node's copy of the stream. The
@@ -20,7 +23,22 @@ type Remote struct {
 // JoinRemote is JoinStream for a consumer that its own node serves.
 func (d *Dispatcher) JoinRemote(ctx context.Context, c *Consumer, remote Remote, started func()) error {
 	d.ResumeRemote(c, remote, 0)
+	count := proposer.NewSubmission(fsm.CountSubscription{Queue: d.queue.Number}, nil)
+	count.Lazy = true // shares the entry of Join's barrier
+	if err := d.env.System.Submit(ctx, false, count); err != nil {
+		return err
+	}
 	return d.Join(ctx, c, started)
+}
+
+// Unsubscribed records that a consumer has left at its own request, if it was remote. A deletion that
+// follows the return finds that record.
+func (d *Dispatcher) Unsubscribed(ctx context.Context, c *Consumer) error {
+	if r := c.StreamReader(); r == nil || r.remote == nil {
+		return nil
+	}
+	_, err := d.env.System.Call(ctx, fsm.CountSubscription{Queue: d.queue.Number, Ended: true})
+	return err
 }
 
 // ResumeRemote is ResumeReader for a consumer that its own node serves.
@@ -31,20 +49,6 @@ func (d *Dispatcher) ResumeRemote(c *Consumer, remote Remote, next uint64) {
 		defer w.mu.Unlock()
 	}
 	c.Reader = r
-}
-
-// PrepareStreamDeletion reports whether a stream may have remote consumers. If not, no consumer can join
-// until release is called.
-func (d *Dispatcher) PrepareStreamDeletion() (release func(), remote bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	remote = d.joining > 0 || slices.ContainsFunc(d.consumers.all(), func(c *Consumer) bool {
-		return c.Reader != nil && c.Reader.remote != nil
-	})
-	if remote || d.deleting != nil {
-		return func() {}, remote
-	}
-	return d.blockJoins(), false
 }
 
 // Group returns the name of the consumer's group, or "" if it has none.

@@ -162,7 +162,7 @@ var brokerOpcodes = map[string]string{
 	"Annotate":            "only over AMQP 1.0; broker/internal/frontend tests its read permission",
 	"DeleteCursor":        "only over HTTP; see the matrix in broker/management",
 	"DeleteStreamName":    "only over HTTP; see the matrix in broker/management",
-	"KeepStreamEnd":       "precedes the permitted deletion of a stream",
+	"CountSubscription":   "follows a permitted subscription of the stream protocol",
 	"PauseQueue":          "only over HTTP; see the matrix in broker/management",
 	"Previewed":           "only over HTTP; see the matrix in broker/management",
 	"BeginRestore":        "only over HTTP; see the matrix in broker/management",

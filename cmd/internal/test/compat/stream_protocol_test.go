@@ -9,11 +9,19 @@ import (
 
 const opaqueStream = "opaque"
 
-// writeStreamProtocol leaves messages, a publisher's ID, an offset and a kept end in a stream of the
-// virtual host "/".
+// writeStreamProtocol leaves messages, a publisher's ID, an offset and a subscription in a stream of the
+// virtual host "/", and the end of a deleted stream.
 func writeStreamProtocol(t *testing.T, w *writer, v variant) {
 	s := w.endpoint.connect(t, "/")
 	s.queue(opaqueStream, table{"x-queue-type": "stream"})
+	s.queue("ended", table{"x-queue-type": "stream"})
+	s.close()
+	appendCommands(t, w, v, "ended", func(b *fsm.Batch, queue uint64) {
+		b.Append(fsm.CountSubscription{Queue: queue})
+	})
+	s = w.endpoint.connect(t, "/")
+	_, err := s.ch.DeleteQueue(s.ctx, "ended", false, false)
+	check(t, err)
 	s.close()
 	appendCommands(t, w, v, opaqueStream, func(b *fsm.Batch, queue uint64) {
 		entries := append(fsm.AppendStreamEntry(nil, 7, 2, []byte("red")), "\x00\x00\x00\x01a\x00\x00\x00\x01b"...)
@@ -23,7 +31,7 @@ func writeStreamProtocol(t *testing.T, w *writer, v variant) {
 		b.Append(fsm.StoreOffset{Queue: queue, Name: "kept", Offset: 1 << 63})
 		b.Append(fsm.StoreOffset{Queue: queue, Name: "deleted"})
 		b.Append(fsm.DeleteStreamName{Queue: queue, Kind: fsm.OffsetName, Name: "deleted"})
-		b.Append(fsm.KeepStreamEnd{Queue: queue})
+		b.Append(fsm.CountSubscription{Queue: queue})
 	})
 }
 
