@@ -73,7 +73,8 @@ func (c Cluster) judgeMember(m native.MemberStatus) Result {
 			"space or enlarge the disk, and keep the other nodes running until this one has caught up")
 	case m.Alarm != "":
 		return Found(Peers, "%s", trouble).As(Fail,
-			"publishing is blocked; consume messages, lower the retention of streams, or give the node more memory or disk")
+			"publishing is blocked; consume messages, lower the retention of streams, remove other files from a full disk, "+
+				"or give the node more memory or disk")
 	case trouble != "":
 		return Found(Peers, "%s", trouble).As(Warn, "keep the other nodes running until it has recovered; see its log")
 	}

@@ -56,6 +56,15 @@ var provocations = map[string]provocation{
 		queueOf(ch, "log", 0, amqp091.Map{"x-queue-type": "stream"})
 		ch.Send(&amqp091.BasicConsume{Queue: "log"})
 	}),
+	"basic.get not supported": byRequests(func(_ *testCluster, ch *amqptest.Channel) {
+		queueOf(ch, "log", 0, amqp091.Map{"x-queue-type": "stream"})
+		ch.Send(&amqp091.BasicGet{Queue: "log"})
+	}),
+	"automatic acknowledgement": byRequests(func(_ *testCluster, ch *amqptest.Channel) {
+		queueOf(ch, "log", 0, amqp091.Map{"x-queue-type": "stream"})
+		ch.Send(&amqp091.BasicQos{PrefetchCount: 1})
+		ch.Send(&amqp091.BasicConsume{Queue: "log", NoAck: true})
+	}),
 	"NO_ROUTE": byRequests(func(_ *testCluster, ch *amqptest.Channel) { ch.PutMandatory("", "orders", "m") }),
 	"basic.nack": byRequests(func(_ *testCluster, ch *amqptest.Channel) {
 		ch.Confirm()
@@ -127,6 +136,11 @@ var provocations = map[string]provocation{
 
 	"'shutdown'":               byRequests(func(c *testCluster, _ *amqptest.Channel) { c.check(c.Stop(c.nodes[third])) }),
 	"no contact with a leader": byRequests(func(c *testCluster, _ *amqptest.Channel) { c.isolate(third) }),
+	"the cluster has no leader": onConnection(func(c *testCluster) *amqptest.Conn {
+		c.isolate(third)
+		c.pass(20 * time.Second)
+		return c.beginOpen("", "/")
+	}),
 	"has not begun to serve": func(t *testing.T, check func(string)) {
 		whileLeaderStarts(t, time.Hour, func(_ *nodetest.Cluster, channels []*amqptest.Channel) { check(nextError(channels[0].Conn)) })
 	},
