@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the backlog measurements that docs/internals/benchmarks.md reports. All of them together take about
+# Runs the measurements of long queues. All of them together take about
 # twenty minutes on an idle machine. Arguments select measurements by name, for example:
 #
 #   figures.sh stall restart

@@ -1,7 +1,7 @@
 // Command ratios compares the connections, streams, MQTT and STOMP of a Warren binary with those of an
 // earlier binary and of RabbitMQ, on local three-node clusters. The systems take turns in every
 // round, because only ratios from one run are meaningful on a shared machine. ../scripts/ratios builds and
-// runs it, and docs/internals/benchmarks.md describes the measurements.
+// runs it, and -h after a measurement's name describes its method.
 package main
 
 import (
@@ -63,34 +63,35 @@ type measurement struct {
 	run      func(context.Context, settings, *table) error
 	rounds   int
 	duration time.Duration
+	method   string
 }
 
 var measurements = map[string]measurement{
-	"pause":  {measurePause, 5, 2 * time.Second},
-	"resume": {measureResume, 3, 0},
-	"load":   {measureLoad, 5, 2 * time.Second},
-	"churn":  {measureChurn, 5, 500 * time.Millisecond},
-	"trash":  {measureTrash, 5, 4 * time.Second},
+	"pause":  {measurePause, 5, 2 * time.Second, pauseMethod},
+	"resume": {measureResume, 3, 0, resumeMethod},
+	"load":   {measureLoad, 5, 2 * time.Second, loadMethod},
+	"churn":  {measureChurn, 5, 500 * time.Millisecond, churnMethod},
+	"trash":  {measureTrash, 5, 4 * time.Second, trashMethod},
 
-	"mqtt":         {measureMQTT, 3, 3 * time.Second},
-	"mqtt-load":    {measureMQTTLoad, 3, 3 * time.Second},
-	"mqtt-clients": {measureMQTTClients, 3, 0},
+	"mqtt":         {measureMQTT, 3, 3 * time.Second, mqttMethod},
+	"mqtt-load":    {measureMQTTLoad, 3, 3 * time.Second, mqttLoadMethod},
+	"mqtt-clients": {measureMQTTClients, 3, 0, mqttClientsMethod},
 
-	"mqtt-subscribe": {measureMQTTSubscribe, 3, 0},
-	"mqtt-stalled":   {measureMQTTStalled, 1, 0},
-	"subscribers":    {measureSubscribers, 3, 0},
+	"mqtt-subscribe": {measureMQTTSubscribe, 3, 0, mqttSubscribeMethod},
+	"mqtt-stalled":   {measureMQTTStalled, 1, 0, mqttStalledMethod},
+	"subscribers":    {measureSubscribers, 3, 0, subscribersMethod},
 
-	"stomp-load":    {measureSTOMPLoad, 3, 3 * time.Second},
-	"stomp-clients": {measureSTOMPClients, 3, 0},
+	"stomp-load":    {measureSTOMPLoad, 3, 3 * time.Second, stompLoadMethod},
+	"stomp-clients": {measureSTOMPClients, 3, 0, stompClientsMethod},
 
-	"subscribers-memory": {measureSubscribersMemory, 3, 5 * time.Second},
+	"subscribers-memory": {measureSubscribersMemory, 3, 5 * time.Second, subscribersMemoryMethod},
 
-	"stream":           {measureStream, 3, 0},
-	"stream-isolation": {measureIsolation, 5, 2 * time.Second},
-	"stream-long":      {measureLongStream, 5, 0},
-	"stream-protocol":  {measureStreamProtocol, 3, 2 * time.Second},
-	"stream-readers":   {measureReaders, 1, 0},
-	"stream-retention": {measureRetention, 1, 30 * time.Second},
+	"stream":           {measureStream, 3, 0, streamMethod},
+	"stream-isolation": {measureIsolation, 5, 2 * time.Second, isolationMethod},
+	"stream-long":      {measureLongStream, 5, 0, longStreamMethod},
+	"stream-protocol":  {measureStreamProtocol, 3, 2 * time.Second, streamProtocolMethod},
+	"stream-readers":   {measureReaders, 1, 0, readersMethod},
+	"stream-retention": {measureRetention, 1, 30 * time.Second, retentionMethod},
 }
 
 func main() {
@@ -121,6 +122,10 @@ func run(ctx context.Context, args []string) error {
 	m := measurements[args[0]]
 	s := settings{placements: placements}
 	flags := flag.NewFlagSet("ratios "+args[0], flag.ExitOnError)
+	flags.Usage = func() {
+		fmt.Fprintf(flags.Output(), "Usage: %s [flags]\n\n%s\n\nFlags:\n", flags.Name(), m.method)
+		flags.PrintDefaults()
+	}
 	flags.StringVar(&s.warren, "warren", "", "Warren binary to measure")
 	flags.StringVar(&s.baseline, "baseline", "", "earlier Warren binary to compare with")
 	flags.BoolVar(&s.rabbitMQ, "rabbitmq", false, "compare with RabbitMQ")

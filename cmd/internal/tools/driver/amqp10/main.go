@@ -1,5 +1,19 @@
 // Command amqp10 is warren with Azure's AMQP 1.0 client added to its commands "bench" and "chaos".
-// See docs/internals/benchmarks.md.
+//
+//	CGO_ENABLED=0 go build -o warren-amqp10 ./cmd/internal/tools/driver/amqp10
+//	./warren-amqp10 bench --against rabbitmq --workload w1,w2 --repeat 3
+//	./warren-amqp10 chaos --duration 5m --loopback
+//
+// bench measures Warren over both AMQP versions, and RabbitMQ over AMQP 1.0. The 1.0 clients pipeline
+// durable messages and accept each delivery separately, whereas the 0-9-1 clients acknowledge
+// cumulatively. The 1.0 clients support no fan-out and do not reconnect. go-amqp waits for each frame to
+// be written, so --coalesce-writes delays its writes by 1 ms. Batches grow with the rate, so add --rate
+// to compare CPU time at equal throughput.
+//
+// chaos adds two 1.0 connections per node. Both publish bodies of up to 1.3 MiB; one also consumes, and
+// releases a tenth of its deliveries. The run fails if an accepted message is lost or a link stalls. A
+// detach or the end of a session counts as a closed connection, which fails the run unless a fault
+// explains it.
 package main
 
 import (
