@@ -58,8 +58,8 @@ func (q *queue) digestWithoutMessages() uint64 {
 	if q.uncountedUpto != 0 {
 		h = digest.Mix(digest.Bools(h, false), q.uncountedUpto)
 	}
-	if q.subscriptions != (subscriptions{}) {
-		h = digest.Mix(digest.Mix(digest.String(h, "subscriptions"), q.subscriptions.Begun), q.subscriptions.Ended)
+	if q.subscriptions != 0 {
+		h = digest.Mix(digest.String(h, "subscriptions"), q.subscriptions)
 	}
 	if q.paused {
 		h = digest.Bools(h, true)

@@ -251,7 +251,7 @@ type queueState struct {
 	unusedSince    int64              // time of the last use in Unix ms; 0 while in use
 	pendingClaims  uint64             // number of future messages reserved for waiting consumers; see Claim
 	uncountedUpto  uint64             // last sequence whose counts did not fit into state.failures
-	subscriptions  subscriptions      // of a stream
+	subscriptions  uint64             // of a stream; see CountSubscription
 	paused         bool               // see PauseQueue
 	draining       bool               // deleted, but still has messages awaiting dead-lettering, or is a trash holder
 	mqtt           *mqttsession.Queue // nil unless the queue belongs to MQTT, and below LevelMQTTQueues

@@ -5,46 +5,32 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/streamend"
 )
 
-// subscriptions counts a stream's CountSubscription commands. Snapshots encode its fields.
-type subscriptions struct{ Begun, Ended uint64 }
-
 func (s *state) applyCountSubscription(c *CountSubscription) {
 	q := s.streams[c.Queue]
 	if q == nil {
 		return
 	}
-	if c.Ended {
-		q.subscriptions.Ended++
-	} else {
-		q.subscriptions.Begun++
+	if !c.Ended {
+		q.subscriptions++
+	} else if q.subscriptions > 0 {
+		q.subscriptions--
 	}
 	s.touch(q)
 }
 
-// consumersMayResume reports whether a consumer of the stream protocol may still rely on its offset. A
-// leader change can count an end twice, so any present consumer counts too.
-func (q *queue) consumersMayResume() bool {
-	return q.subscriptions.Begun > q.subscriptions.Ended || q.subscriptions.Begun > 0 && q.inUse
-}
-
-// keepStreamEnd remembers the end of a stream that is deleted, if its consumers or those of its
-// predecessor may resume.
+// keepStreamEnd remembers the end of a stream that is deleted, if a consumer may resume.
 func (s *state) keepStreamEnd(q *queue) {
-	end, keep := s.streamEnds.Get(q.vhost.number, q.name, s.clock)
-	if q.consumersMayResume() {
-		end, keep = streamend.Row{Vhost: q.vhost.number, Name: q.name, Expires: s.clock + streamend.TTL}, true
-	}
-	if keep {
-		end.Next = q.messages.NextSequence()
-		s.streamEnds.Expire(end.Vhost, s.clock)
-		s.streamEnds.Put(end)
+	if q.subscriptions > 0 {
+		s.streamEnds.Put(streamend.Row{Vhost: q.vhost.number, Name: q.name, Next: q.messages.NextSequence(), Deleted: s.clock})
 	}
 }
 
 // continueStream makes a new stream start at the end of the deleted one of its name, if that was kept.
+// The consumers of that stream may resume at any time, so they count as a subscription that never ends.
 func (s *state) continueStream(q *queue) {
-	if end, ok := s.streamEnds.Get(q.vhost.number, q.name, s.clock); ok {
-		q.messages.SkipTo(end.Next)
+	if next, ok := s.streamEnds.Take(q.vhost.number, q.name); ok {
+		q.messages.SkipTo(next)
+		q.subscriptions = 1
 		s.touch(q)
 	}
 }
@@ -54,15 +40,12 @@ type streamEndsSection struct {
 	Subscriptions []subscriptionsImage // by stream
 }
 
-type subscriptionsImage struct {
-	Stream uint64
-	Counts subscriptions
-}
+type subscriptionsImage struct{ Stream, Count uint64 }
 
 func (i *streamEndsSection) capture(v *saver) {
 	i.Rows = v.streamEnds.Values()
 	for _, q := range v.queues {
-		if q.subscriptions != (subscriptions{}) {
+		if q.subscriptions != 0 {
 			i.Subscriptions = append(i.Subscriptions, subscriptionsImage{q.fixed.number, q.subscriptions})
 		}
 	}
@@ -83,7 +66,7 @@ func (i *streamEndsSection) loadSubscriptions(l *loader) error {
 		if q == nil {
 			return imagecheck.Missing("count of subscriptions", uint64(n), "stream", x.Stream)
 		}
-		q.subscriptions = x.Counts
+		q.subscriptions = x.Count
 	}
 	return nil
 }

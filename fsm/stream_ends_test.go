@@ -31,10 +31,8 @@ func TestNewStreamContinuesAKeptEnd(t *testing.T) {
 	restored.restoreFrom(w, FinishRestore{})
 	w.is("after a restore", restored.streamInfo(restored.replaceStream()).First, uint64(4))
 
-	w.now += streamend.TTL - 1000
-	w.is("the next replacement", w.streamInfo(w.replaceStream()).First, uint64(4))
-	w.now += 1000
-	w.is("after the TTL", w.streamInfo(w.replaceStream()).First, uint64(1))
+	w.now += 365 * 24 * 3600_000
+	w.is("the next replacement, a year later", w.streamInfo(w.replaceStream()).First, uint64(4))
 }
 
 func TestEndIsKeptUnlessEverySubscriptionHasEnded(t *testing.T) {
@@ -43,10 +41,10 @@ func TestEndIsKeptUnlessEverySubscriptionHasEnded(t *testing.T) {
 		present      bool
 		first        uint64
 	}{
-		"only other consumers":     {present: true, first: 1},
-		"all have ended":           {begun: 2, ended: 2, first: 1},
-		"one was disconnected":     {begun: 2, ended: 1, first: 2},
-		"an end was counted twice": {begun: 2, ended: 2, present: true, first: 2},
+		"only other consumers":       {present: true, first: 1},
+		"all have ended":             {begun: 2, ended: 2, first: 1},
+		"one was disconnected":       {begun: 2, ended: 1, first: 2},
+		"an end without a beginning": {ended: 1, first: 1},
 	} {
 		w, s := newStreamHarness(t)
 		w.do(appendOf(s, "", 0, "a"), ConsumerPresence{Queue: s, Present: tc.present})
@@ -79,14 +77,11 @@ func TestKeptEndsAreBoundedAndDeleted(t *testing.T) {
 	w.do(keep...)
 	w.now++
 	w.do(appendOf(s, "", 0, "a"), CountSubscription{Queue: s})
-	s = w.replaceStream()
+	w.do(DeleteQueue{Vhost: 1, Name: "s"})
+	w.reload()
 	w.is("ends at the limit", kept(), streamend.Max)
-	w.is("the newest", w.streamInfo(s).First, uint64(2))
-
-	w.now += streamend.TTL
-	w.do(CountSubscription{Queue: s})
-	w.do(CountSubscription{Queue: w.replaceStream()})
-	w.is("ends after two have expired", kept(), streamend.Max-2)
+	w.is("the newest", w.streamInfo(w.one(streamNamed("s")).Queue).First, uint64(2))
+	w.is("ends after one was continued", kept(), streamend.Max-1)
 	w.is("deletion", w.one(DeleteVhost{Name: "/"}).Message, "")
 	w.is("ends without their vhost", kept(), 0)
 }

@@ -107,7 +107,6 @@ func TestOffsetForAMissingStreamIsReported(t *testing.T) {
 	})
 }
 
-// The offset would make the consumer skip the first messages of the new stream.
 // replaceStream deletes "s", and declares it again after an event.
 func (c *cluster) replaceStream(event func()) {
 	c.Helper()
@@ -118,6 +117,7 @@ func (c *cluster) replaceStream(event func()) {
 	c.ok(c.connect(c.Leader()).Create("s"))
 }
 
+// The offset would make the consumer skip the first messages of the new stream.
 func TestOffsetOfADeletedStreamDoesNotReachItsSuccessor(t *testing.T) {
 	run(t, func(c *cluster, a *client) {
 		c.ok(a.Subscribe(0, "s", first, 1))
@@ -200,6 +200,38 @@ func TestDeletionUnderAConsumerSurvivesALeaderKillAtAnyPoint(t *testing.T) {
 	}
 }
 
+func TestRepeatedUnsubscribeHidesNoDisconnectedConsumer(t *testing.T) {
+	for step := range time.Duration(20) {
+		run(t, func(c *cluster, a *client) {
+			c.write("s", "a")
+			gone := c.connect(c.Leader())
+			c.ok(gone.Subscribe(0, "s", first, 0))
+			gone.Abort()
+			c.ok(a.Subscribe(0, "s", first, 0))
+			unsubscribed := make(chan error)
+			go func() { unsubscribed <- a.Unsubscribe(0) }()
+			pass(step * nodetest.Latency / 2)
+			c.changeLeader()
+			c.ok(<-unsubscribed)
+			pass(2 * time.Minute)
+			c.replaceStream(func() {})
+			c.write("s", "b")
+			c.expectStream(first, "chunk 0 at 1 [b]")
+		})
+	}
+}
+
+func TestStreamThatIsDeclaredMuchLaterContinuesItsOffsets(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		c.write("s", "a")
+		c.ok(a.Subscribe(0, "s", first, 0))
+		a.Abort()
+		c.replaceStream(func() { pass(5 * time.Minute) })
+		c.write("s", "b")
+		c.expectStream(first, "chunk 0 at 1 [b]")
+	})
+}
+
 func TestRedeclaredStreamStartsAtZeroUnlessConsumersMayResume(t *testing.T) {
 	run(t, func(c *cluster, a *client) {
 		expectFirst := func(body string) {
@@ -219,10 +251,6 @@ func TestRedeclaredStreamStartsAtZeroUnlessConsumersMayResume(t *testing.T) {
 		c.ok(a.Unsubscribe(0))
 		c.replaceStream(func() {})
 		expectFirst("after Unsubscribe")
-
-		c.replaceStream(func() { pass(61 * time.Second) })
-		a.expect("dropped s 6")
-		expectFirst("after a minute")
 	})
 }
 

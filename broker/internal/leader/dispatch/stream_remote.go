@@ -18,10 +18,12 @@ type Remote struct {
 	Active bool
 
 	displaced bool // an active member was told to stop
+	counted   bool // this dispatcher has counted the subscription
 }
 
 // JoinRemote is JoinStream for a consumer that its own node serves.
 func (d *Dispatcher) JoinRemote(ctx context.Context, c *Consumer, remote Remote, started func()) error {
+	remote.counted = true
 	d.ResumeRemote(c, remote, 0)
 	count := proposer.NewSubmission(fsm.CountSubscription{Queue: d.queue.Number}, nil)
 	count.Lazy = true // shares the entry of Join's barrier
@@ -32,9 +34,10 @@ func (d *Dispatcher) JoinRemote(ctx context.Context, c *Consumer, remote Remote,
 }
 
 // Unsubscribed records that a consumer has left at its own request, if it was remote. A deletion that
-// follows the return finds that record.
+// follows the return finds that record. A resumed consumer leaves none, because the previous leader may
+// have recorded the same request, and a second record would hide another consumer.
 func (d *Dispatcher) Unsubscribed(ctx context.Context, c *Consumer) error {
-	if r := c.StreamReader(); r == nil || r.remote == nil {
+	if r := c.StreamReader(); r == nil || r.remote == nil || !r.remote.counted {
 		return nil
 	}
 	_, err := d.env.System.Call(ctx, fsm.CountSubscription{Queue: d.queue.Number, Ended: true})

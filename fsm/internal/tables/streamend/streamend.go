@@ -14,10 +14,6 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 )
 
-// TTL is how long an end is remembered, in ms. Client libraries look for a dropped stream within
-// seconds, and give up if it is missing.
-const TTL = 60_000
-
 // Max is the number of ends in a vhost. A further one replaces the oldest.
 const Max = 4096
 
@@ -26,12 +22,12 @@ type Row struct {
 	Vhost   uint64
 	Name    string
 	Next    uint64 // the first unused sequence
-	Expires int64  // Unix ms
+	Deleted int64  // Unix ms
 }
 
 // Valid reports whether commands could have produced the row.
 func (r Row) Valid() bool {
-	return len(r.Name) <= command.MaxNameBytes && r.Next <= imagecheck.MaxCounter && r.Expires > 0
+	return len(r.Name) <= command.MaxNameBytes && r.Next <= imagecheck.MaxCounter && r.Deleted >= 0
 }
 
 // Table holds the ends of all vhosts. The zero value is empty. The caller synchronizes access.
@@ -40,37 +36,30 @@ type Table struct{ rows keyed.Table[Row] }
 // Sum returns the table's contribution to the state hash, which is 0 if it is empty.
 func (t *Table) Sum() uint64 { return t.rows.Sum() }
 
-// Get returns a row that has not expired.
-func (t *Table) Get(vhost uint64, name string, now int64) (Row, bool) {
-	if r := t.rows.Get(vhost, name); r != nil && r.Expires > now {
-		return *r, true
+// Take removes a row, and returns its Next.
+func (t *Table) Take(vhost uint64, name string) (next uint64, ok bool) {
+	r := t.rows.Get(vhost, name)
+	if r == nil {
+		return 0, false
 	}
-	return Row{}, false
+	next = r.Next
+	t.rows.Delete(vhost, name)
+	return next, true
 }
 
 // Put adds or replaces a row. It copies the name.
 func (t *Table) Put(r Row) {
 	t.rows.Delete(r.Vhost, r.Name)
 	if t.rows.Usage(r.Vhost)[keyed.Count] >= Max {
-		t.deleteOldest(r.Vhost, math.MaxInt64)
+		for oldest := range t.rows.Due(r.Vhost, math.MaxInt64, 1) {
+			t.rows.Delete(r.Vhost, oldest.Name)
+			break
+		}
 	}
 	r.Name = strings.Clone(r.Name)
 	h := digest.String(digest.Mix(digest.SeedStreamEnd, r.Vhost), r.Name)
-	t.rows.Set(r.Vhost, &keyed.Row[Row]{Name: r.Name, Due: r.Expires, Hash: digest.Mix(digest.Mix(h, r.Next), uint64(r.Expires)),
+	t.rows.Set(r.Vhost, &keyed.Row[Row]{Name: r.Name, Due: max(r.Deleted, 1), Hash: digest.Mix(digest.Mix(h, r.Next), uint64(r.Deleted)),
 		Usage: keyed.Usage{keyed.Count: 1}, Value: r})
-}
-
-// Expire deletes up to two of a vhost's expired rows. One call for each Put keeps them from piling up.
-func (t *Table) Expire(vhost uint64, now int64) {
-	t.deleteOldest(vhost, now)
-	t.deleteOldest(vhost, now)
-}
-
-func (t *Table) deleteOldest(vhost uint64, expiredAt int64) {
-	for r := range t.rows.Due(vhost, expiredAt, 1) {
-		t.rows.Delete(vhost, r.Name)
-		return
-	}
 }
 
 // DeleteVhost removes the rows of a vhost in constant time.
