@@ -134,6 +134,8 @@ func tomlValue(decoded any) fileValue {
 	switch v := decoded.(type) {
 	case string:
 		return fileValue{kind: scalar, text: v}
+	case bool:
+		return fileValue{kind: scalar, text: strconv.FormatBool(v)}
 	case int64:
 		return fileValue{kind: reformatted, text: strconv.FormatInt(v, 10)}
 	case float64:

@@ -39,6 +39,17 @@ func TestTextThatWouldChangeNeedsQuotes(t *testing.T) {
 	}
 }
 
+func TestBooleansNeedNoQuotes(t *testing.T) {
+	for name, content := range map[string]string{
+		"a.toml": "no-links = true\nstrict-ipv4 = false\n",
+		"a.yaml": "no-links: true\nstrict-ipv4: false\n",
+	} {
+		if s := parseValid(t, "--config", write(t, name, content)); !s.NoLinks || s.StrictIPv4 {
+			t.Errorf("%s: no-links is %v, and strict-ipv4 %v", name, s.NoLinks, s.StrictIPv4)
+		}
+	}
+}
+
 func TestFileSpellings(t *testing.T) {
 	const toml = "node-id = 7 # seven\r\ncollect_records = 1_0\r\nIndex-Memory-Messages = 2e6\r\n"
 	for name, content := range map[string]string{
