@@ -1,8 +1,11 @@
 package fsm
 
 import (
+	"fmt"
+
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 	"github.com/warrenmq/warren/fsm/internal/tables/streamend"
+	"github.com/warrenmq/warren/fsm/store"
 )
 
 func (s *state) applyCountSubscription(c *CountSubscription) {
@@ -21,22 +24,25 @@ func (s *state) applyCountSubscription(c *CountSubscription) {
 // keepStreamEnd remembers the end of a stream that is deleted, if a consumer may resume.
 func (s *state) keepStreamEnd(q *queue) {
 	if q.subscriptions > 0 {
-		s.streamEnds.Put(streamend.Row{Vhost: q.vhost.number, Name: q.name, Next: q.messages.NextSequence(), Deleted: s.clock})
+		s.streamEnds.Put(streamend.Row{Vhost: q.vhost.name, Name: q.name, Next: q.messages.NextSequence(), Deleted: s.clock})
 	}
 }
 
-// continueStream makes a new stream start at the end of the deleted one of its name, if that was kept.
-// The consumers of that stream may resume at any time, so they count as a subscription that never ends.
+// continueStream makes a new stream start at or after the kept end of the deleted one of its name. The
+// consumers of that stream may resume at any time, so they count as a subscription that never ends.
 func (s *state) continueStream(q *queue) {
-	if next, ok := s.streamEnds.Take(q.vhost.number, q.name); ok {
-		q.messages.SkipTo(next)
+	next, found := s.streamEnds.Take(q.vhost.name, q.name)
+	if found {
 		q.subscriptions = 1
+	}
+	if next != 0 {
+		q.messages.SkipTo(next)
 		s.touch(q)
 	}
 }
 
 type streamEndsSection struct {
-	Rows          []streamend.Row      // by vhost and name
+	Rows          []streamend.Row      // in the order of the table
 	Subscriptions []subscriptionsImage // by stream
 }
 
@@ -52,9 +58,6 @@ func (i *streamEndsSection) capture(v *saver) {
 }
 
 func (i *streamEndsSection) renumber(by offsets) {
-	for n := range i.Rows {
-		i.Rows[n].Vhost += by.object
-	}
 	for n := range i.Subscriptions {
 		i.Subscriptions[n].Stream += by.object
 	}
@@ -72,9 +75,9 @@ func (i *streamEndsSection) loadSubscriptions(l *loader) error {
 }
 
 func (i *streamEndsSection) load(l *loader) error {
-	for n, r := range i.Rows {
-		if l.vhosts[r.Vhost] == nil || !r.Valid() {
-			return imagecheck.Missing("end of a stream", uint64(n), "vhost", r.Vhost)
+	for _, r := range i.Rows {
+		if !r.Valid() {
+			return fmt.Errorf("%w: the end of stream %.255q is invalid", store.ErrManifest, r.Name)
 		}
 		l.streamEnds.Put(r)
 	}

@@ -15,6 +15,14 @@ func (w *harness) replaceStream() uint64 {
 	return w.do(DeleteQueue{Vhost: v.Number, Name: "s"}, c)[1].Queue
 }
 
+// firstOfNewStream declares a stream, and returns the sequence of its first message.
+func (w *harness) firstOfNewStream(vhost, name string) uint64 {
+	v, _ := w.Vhost(vhost)
+	c := streamNamed(name)
+	c.Vhost = v.Number
+	return w.streamInfo(w.one(c).Queue).First
+}
+
 func TestNewStreamContinuesAKeptEnd(t *testing.T) {
 	w, s := newStreamHarness(t)
 	w.do(appendOf(s, "", 0, "a"), CountSubscription{Queue: s}, appendOf(s, "", 0, "b"))
@@ -64,24 +72,32 @@ func TestRestoredStreamKeepsItsSubscriptions(t *testing.T) {
 	w.is("the first sequence", restored.streamInfo(restored.replaceStream()).First, uint64(2))
 }
 
-func TestKeptEndsAreBoundedAndDeleted(t *testing.T) {
+func TestEndOutlastsItsVhost(t *testing.T) {
 	w, s := newStreamHarness(t)
-	kept := func() int { return len(stateOf(w.Machine).streamEnds.View().Values()) }
+	w.do(appendOf(s, "", 0, "a"), CountSubscription{Queue: s})
+	w.is("deletion", w.one(DeleteVhost{Name: "/"}).Message, "")
+	w.reload()
+	w.do(PutVhost{Name: "/"}, PutVhost{Name: "other"})
+	w.is("another name", w.firstOfNewStream("/", "t"), uint64(1))
+	w.is("another vhost", w.firstOfNewStream("other", "s"), uint64(1))
+	w.is("the same names", w.firstOfNewStream("/", "s"), uint64(2))
+}
+
+func TestEvictedEndIsStillContinued(t *testing.T) {
+	w, s := newStreamHarness(t)
+	w.do(appendOf(s, "", 0, "a"), CountSubscription{Queue: s}, DeleteQueue{Vhost: 1, Name: "s"}, PutVhost{Name: "other"})
+	w.now++
 	var declare, keep []Command
-	for i := range streamend.Max {
+	for i := range streamend.Max + 1 {
 		declare = append(declare, streamNamed(fmt.Sprint(i)))
 	}
 	for i, r := range w.do(declare...) {
 		keep = append(keep, CountSubscription{Queue: r.Queue}, DeleteQueue{Vhost: 1, Name: fmt.Sprint(i)})
 	}
 	w.do(keep...)
-	w.now++
-	w.do(appendOf(s, "", 0, "a"), CountSubscription{Queue: s})
-	w.do(DeleteQueue{Vhost: 1, Name: "s"})
 	w.reload()
-	w.is("ends at the limit", kept(), streamend.Max)
-	w.is("the newest", w.streamInfo(w.one(streamNamed("s")).Queue).First, uint64(2))
-	w.is("ends after one was continued", kept(), streamend.Max-1)
-	w.is("deletion", w.one(DeleteVhost{Name: "/"}).Message, "")
-	w.is("ends without their vhost", kept(), 0)
+	w.is("the evicted end", w.firstOfNewStream("/", "s"), uint64(2))
+	w.is("its next replacement", w.streamInfo(w.replaceStream()).First, uint64(2))
+	w.is("another vhost", w.firstOfNewStream("other", "s"), uint64(1))
+	w.is("ends and the floor", len(stateOf(w.Machine).streamEnds.View().Values()), streamend.Max+1)
 }

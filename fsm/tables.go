@@ -76,7 +76,8 @@ func (t *tables) hashSum() uint64 {
 		t.delayIDs.Sum() + t.trash.Sum() + t.streamNames.Sum() + t.streamEnds.Sum() + t.scale.Sum()
 }
 
-// deleteVhost skips the tables whose rows belong to a session, an exchange or a queue.
+// deleteVhost skips the tables whose rows belong to a session, an exchange or a queue. The ends of
+// streams outlast their vhost.
 func (t *tables) deleteVhost(number uint64, name string) {
 	t.access.DeleteVhost(number)
 	t.parameters.DeleteVhost(number, name)
@@ -84,7 +85,6 @@ func (t *tables) deleteVhost(number uint64, name string) {
 	t.producers.DeleteVhost(number)
 	t.mqttSessions.DeleteVhost(number)
 	t.retained.DeleteVhost(number)
-	t.streamEnds.DeleteVhost(number)
 }
 
 // tablesView holds copies of the small tables, and views of those that are too large to copy while
