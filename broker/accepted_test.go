@@ -16,14 +16,18 @@ func TestGetWaitsForAcceptedPublishesWithinLimits(t *testing.T) {
 		getter.declare(Queue{Name: "q"})
 		publisher.publish("q", "first", "second")
 		ch := getter.channel(1)
-		expect := func(what string, want bool, wait time.Duration) {
+		expectBetween := func(what string, want bool, least, most time.Duration) {
 			t.Helper()
 			start := time.Now()
 			found, err := ch.Get(testContext(t), "q", false, func(*Delivery, uint64) {})
 			check(t, err)
-			if took := time.Since(start); found != want || took != wait {
-				t.Errorf("%s: found %v after %v, want %v after %v", what, found, took, want, wait)
+			if took := time.Since(start); found != want || took < least || took > most {
+				t.Errorf("%s: found %v after %v, want %v after %v to %v", what, found, took, want, least, most)
 			}
+		}
+		expect := func(what string, want bool, wait time.Duration) {
+			t.Helper()
+			expectBetween(what, want, wait, wait)
 		}
 		publishSlowly := func(latency time.Duration) {
 			a.latency.Store(int64(latency))
@@ -32,7 +36,9 @@ func TestGetWaitsForAcceptedPublishesWithinLimits(t *testing.T) {
 		expect("first message", true, 0)
 		publishSlowly(30 * time.Millisecond)
 		expect("ready message", true, 0)
-		expect("accepted message", true, 30*time.Millisecond)
+		// The message's delivery mark may miss the entry of the publish. The get then also waits for
+		// the entry of the mark, and for that of its barrier.
+		expectBetween("accepted message", true, 30*time.Millisecond, 3*30*time.Millisecond)
 		expect("idle", false, 0)
 
 		release := publisher.session.HoldPublish()
