@@ -10,6 +10,7 @@ import (
 	"net/netip"
 
 	"github.com/warrenmq/warren/cluster/internal/gossip"
+	"github.com/warrenmq/warren/cluster/internal/secret"
 	"github.com/warrenmq/warren/cluster/internal/transport"
 	"github.com/warrenmq/warren/cluster/ratelog"
 )
@@ -49,6 +50,23 @@ type TLS struct {
 	// ShortSecret means that the secret could be guessed offline from a certificate or a packet. The
 	// node then answers only peers with loopback, private and carrier-grade NAT addresses.
 	ShortSecret bool
+}
+
+// MinSecretBytes is the length below which a shared secret counts as guessable. RabbitMQ generates
+// cookies of 20 letters.
+const MinSecretBytes = 20
+
+// TLSFromSecret derives credentials in the mode TLSRequire from a secret that all nodes share. name
+// becomes TLS.Secret. Different domains give different credentials.
+func TLSFromSecret(name, shared, domain string) (TLS, error) {
+	c, err := secret.Derive(shared, domain)
+	if err != nil {
+		return TLS{}, fmt.Errorf("derive credentials from the %s: %w", name, err)
+	}
+	return TLS{Mode: TLSRequire, Secret: name, ShortSecret: len(shared) < MinSecretBytes,
+		Certificate: func() *tls.Certificate { return c.Certificate },
+		Roots:       func() *x509.CertPool { return c.Roots },
+		GossipKeys:  func() [][]byte { return [][]byte{c.GossipKey} }}, nil
 }
 
 func (t TLS) check(needsGossipKeys bool) error {

@@ -77,7 +77,7 @@ func (g *Gossip) reloadKeys(ctx context.Context, ring *memberlist.Keyring, keys 
 
 const (
 	otherIsPlain = "this node requires encrypted gossip and the other node sent plain text: start the other " +
-		"node with --tls-dir and --cluster-tls prefer or require"
+		"node with --tls-dir or --cluster-secret-file, and --cluster-tls prefer or require"
 	wrongKey = "the nodes have different gossip keys: give both gossip.keys from the same warren tls init, " +
 		"and finish each stage of a rotation on all nodes before the next"
 )
@@ -91,9 +91,9 @@ var mismatches = []struct{ text, reason string }{
 	{"encryption is configured but", otherIsPlain},
 	{"unsupported encryption version", otherIsPlain},
 	{"remote error: remote state is encrypted", "this node encrypts gossip and the other node has no key: " +
-		"start the other node with --tls-dir"},
+		"start the other node with --tls-dir or --cluster-secret-file"},
 	{"remote state is encrypted", "the other node encrypts gossip and this node has no key: start this " +
-		"node with --tls-dir"},
+		"node with --tls-dir or --cluster-secret-file"},
 }
 
 // explainMismatch returns the cause and remedy of an error about encryption, or "" for other text.

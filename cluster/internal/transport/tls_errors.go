@@ -13,9 +13,9 @@ import (
 // These reasons are sent to the dialer, and both nodes log them.
 const (
 	reasonTLSRequired = "the accepting node requires TLS and the dialing node sent plain text: start the " +
-		"dialing node with --tls-dir and --cluster-tls prefer or require"
+		"dialing node with --tls-dir or --cluster-secret-file, and --cluster-tls prefer or require"
 	reasonTLSOff = "the dialing node uses TLS and the accepting node does not: start the accepting node " +
-		"with --tls-dir"
+		"with --tls-dir or --cluster-secret-file"
 )
 
 const (
@@ -51,9 +51,11 @@ func explainTLS(err error, own *tls.Certificate) string {
 	case op != nil && op.Op != "remote error" && op.Op != "local error", !strings.Contains(text, "tls: "):
 		return ""
 	case text == errNoCertificate.Error():
-		return "the other side presented no certificate: only nodes started with --tls-dir may use the Raft port"
+		return "the other side presented no certificate: only nodes started with --tls-dir or " +
+			"--cluster-secret-file may use the Raft port"
 	default:
-		return fmt.Sprintf("%.200s: check that the other side is a Warren node started with --tls-dir", text)
+		return fmt.Sprintf("%.200s: check that the other side is a Warren node started with --tls-dir or "+
+			"--cluster-secret-file", text)
 	}
 }
 

@@ -19,7 +19,8 @@ var commandGroups = kong.Groups{
 
 // commonServeFlags open the help of serve, in this order.
 var commonServeFlags = []string{"config", "node-id", "data-dir", "bind", "advertise", "bootstrap-expect", "join",
-	"default-user", "default-password-file", "tls-dir", "mqtt-addr", "stomp-addr", "stream-addr", "memory", "log-level"}
+	"cluster-secret-file", "default-user", "default-password-file", "tls-dir",
+	"mqtt-addr", "stomp-addr", "stream-addr", "memory", "log-level"}
 
 // Help returns the text that precedes the flags.
 func (*serve) Help() string {

@@ -57,12 +57,15 @@ func (s *Serve) checkAccess(c *check) {
 }
 
 // passwordFile reads a password. A problem leaves out the path, which may be the password itself.
-func (c *check) passwordFile(flag, path string) string {
+func (c *check) passwordFile(flag, path string) string { return c.secretFile(flag, path, "password") }
+
+// secretFile is like passwordFile for any kind of secret.
+func (c *check) secretFile(flag, path, kind string) string {
 	password, err := ReadSecret(path)
 	if failed, ok := errors.AsType[*fs.PathError](err); errors.Is(err, fs.ErrPermission) {
 		c.add(flag, "cannot read the file: %v", fs.ErrPermission)
 	} else if ok {
-		c.add(flag, "cannot read the file: %v; give the path of a file that holds the password", failed.Err)
+		c.add(flag, "cannot read the file: %v; give the path of a file that holds the %s", failed.Err, kind)
 	} else if err != nil {
 		c.add(flag, "%v", err)
 	}

@@ -1,6 +1,8 @@
 package config
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -22,13 +24,45 @@ func TestNodeTLSSettings(t *testing.T) {
 	}
 	for want, args := range map[string][]string{
 		"must be one of":           {"--cluster-tls", "on"},
-		"--tls-dir: is required":   {"--cluster-tls", "accept"},
+		"file: is required":        {"--cluster-tls", "accept"},
 		"not a readable directory": {"--tls-dir", a.NodeDir("n2")},
 		"this node's subdirectory": {"--tls-dir", all},
 		"cluster-cert.pem":         {"--tls-dir", a.SecretsDir(), "--client-tls", "off"},
 	} {
 		if p := parse(t, args...).Problems(); len(p) != 1 || !strings.Contains(p[0], want) {
 			t.Errorf("%q: got %q, want one problem with %q", args, p, want)
+		}
+	}
+}
+
+func TestClusterSecretFile(t *testing.T) {
+	const secret = "q0Zr7Lw+3kXv/9TbYc1Hs5Ne"
+	save := func(text string) string {
+		path := filepath.Join(t.TempDir(), "cluster.secret")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	utf16 := "\xff\xfe" + strings.Join(strings.Split(secret+"\r\n", ""), "\x00") + "\x00"
+	for _, text := range []string{secret, secret + "\n", secret + "\r\n\r\n", "\ufeff" + secret + "\r\n", utf16} {
+		s := parse(t, "--cluster-secret-file", save(text))
+		if p, got := s.Problems(), s.Config(nil, "v").NodeTLS; len(p) > 0 || got != (server.NodeTLS{Secret: secret}) {
+			t.Errorf("%q: got %+v with problems %q", text, got, p)
+		}
+	}
+	for _, c := range []struct{ name, path, want string }{
+		{"short", save("hunter2\n"), "/dev/urandom"},
+		{"padded", save("hunter2" + strings.Repeat(" ", 20)), "/dev/urandom"},
+		{"repetitive", save(strings.Repeat("abc", 20)), "/dev/urandom"},
+		{"empty", save("\n"), "empty"},
+		{"two lines", save("hunter2\n" + secret), "one line"},
+		{"the secret in place of its file", "hunter2", "a file that holds the secret"},
+	} {
+		p := parse(t, "--cluster-secret-file", c.path).Problems()
+		if len(p) != 1 || !strings.HasPrefix(p[0], "--cluster-secret-file: ") || !strings.Contains(p[0], c.want) ||
+			strings.Contains(p[0], "hunter2") {
+			t.Errorf("%s: got %q, want one problem with %q and without the secret", c.name, p, c.want)
 		}
 	}
 }
