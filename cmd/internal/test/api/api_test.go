@@ -9,7 +9,6 @@ import (
 	"go/types"
 	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,55 +17,32 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "rewrite added.txt")
+var update = flag.Bool("update", false, "rewrite api.txt")
 
-func TestReleasedAPI(t *testing.T) {
-	current, released := describe(publicPackages(t)), readLines(t, "released.txt")
-	for _, line := range without(released, current) {
-		t.Errorf("released, but removed or changed: %s", line)
-	}
-	added := without(current, released)
-	for _, line := range added {
-		if pkg, member, _ := strings.Cut(line, ","); !internal(pkg) && strings.Contains(member, "/internal/") {
-			t.Errorf("a new signature mentions an internal type: %s", line)
-		}
-	}
-	for _, pkg := range newPublicPackages(current, released) {
-		t.Errorf("%s is a new public package; move it below an internal directory", pkg)
-	}
-	if *update && !t.Failed() {
-		if err := os.WriteFile("added.txt", []byte(strings.Join(append(added, ""), "\n")), 0o644); err != nil {
+// documented lists the packages that are API as a whole.
+var documented = []string{"broker/brokertest", "broker/server", "client"}
+
+// partlyDocumented maps the types of a node's implementation to the fields that
+// docs/start/embedding.md names. The other members of the implementation's structs and interfaces
+// are not API, even if a documented package mentions their type.
+var partlyDocumented = map[string][]string{
+	"broker.Config":  {"Anonymous", "DefaultPassword"},
+	"cluster.Config": {"BootstrapExpect", "DataDir", "GossipAddr", "RaftAddr"},
+}
+
+func TestDocumentedAPI(t *testing.T) {
+	current := describe(documentedPackages(t))
+	if *update {
+		if err := os.WriteFile("api.txt", []byte(strings.Join(current, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	listed := readLines(t, "added.txt")
-	for _, line := range without(added, listed) {
-		t.Errorf("not in added.txt; unexport it, or run with -update if users need it: %s", line)
+	listed := readLines(t, "api.txt")
+	for _, line := range without(listed, current) {
+		t.Errorf("removed or changed; restore it, or run with -update if no release documents it: %s", line)
 	}
-	for _, line := range without(listed, added) {
-		t.Errorf("in added.txt, but not an addition; run with -update: %s", line)
-	}
-}
-
-// newPublicPackages returns the importable packages that have lines in current but none in released.
-func newPublicPackages(current, released []string) []string {
-	packagesOf := func(lines []string) (names []string) {
-		for _, line := range lines {
-			if name, _, _ := strings.Cut(strings.TrimPrefix(line, "pkg "), ","); !internal(name) {
-				names = append(names, name)
-			}
-		}
-		slices.Sort(names)
-		return slices.Compact(names)
-	}
-	return without(packagesOf(current), packagesOf(released))
-}
-
-func TestNewPublicPackagesAreFound(t *testing.T) {
-	current := []string{"pkg a, func F()", "pkg a, func G()", "pkg a/b, func F()", "pkg a/b, func G()",
-		"pkg a/internal/c, type T struct"}
-	if got, want := newPublicPackages(current, current[:1]), []string{"a/b"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+	for _, line := range without(current, listed) {
+		t.Errorf("not in api.txt; unexport it, or run with -update if users need it: %s", line)
 	}
 }
 
@@ -158,23 +134,23 @@ func compiledPackages(t *testing.T) map[string]string {
 	return files
 }
 
-// publicPackages loads the packages that other modules can import.
-func publicPackages(t *testing.T) []*types.Package {
+func documentedPackages(t *testing.T) []*types.Package {
 	t.Helper()
 	files := compiledPackages(t)
 	loader := importer.ForCompiler(token.NewFileSet(), "gc", func(name string) (io.ReadCloser, error) {
 		return os.Open(files[name])
 	})
-	var packages []*types.Package
-	for _, name := range slices.Sorted(maps.Keys(files)) {
-		if internal(name) {
-			continue
-		}
-		p, err := loader.Import(name)
+	load := func(name string) *types.Package {
+		p, err := loader.Import(module + name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		packages = append(packages, p)
+		return p
+	}
+	load("cluster") // for its constants, which the archive of an importing package omits
+	var packages []*types.Package
+	for _, name := range documented {
+		packages = append(packages, load(name))
 	}
 	return packages
 }

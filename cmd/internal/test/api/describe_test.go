@@ -10,17 +10,18 @@ import (
 const module = "github.com/warrenmq/warren/"
 
 // description collects the lines of an API. An internal type appears under its public alias, so
-// moving a type behind an alias changes no line. An internal type without an alias appears under
-// its own path if a public signature mentions it, because callers can use its members.
+// moving a type behind an alias changes no line. Any other type of this module appears under its
+// own path if a documented signature mentions it, because callers can use its members.
 type description struct {
 	lines   []string
+	roots   []*types.Package
 	aliases map[*types.TypeName]*types.TypeName // the public name of each internal type that has one
-	reached map[*types.TypeName]bool            // the other internal types that are described
+	reached map[*types.TypeName]bool            // the other types outside roots that are described
 }
 
-// describe returns the sorted lines for the given public packages.
+// describe returns the sorted lines for the given packages, and for the types that they mention.
 func describe(packages []*types.Package) []string {
-	d := description{aliases: map[*types.TypeName]*types.TypeName{}, reached: map[*types.TypeName]bool{}}
+	d := description{roots: packages, aliases: map[*types.TypeName]*types.TypeName{}, reached: map[*types.TypeName]bool{}}
 	var exported []types.Object
 	for _, p := range packages {
 		d.lines = append(d.lines, "pkg "+path(p))
@@ -49,9 +50,17 @@ func path(p *types.Package) string { return strings.TrimPrefix(p.Path(), module)
 
 func internal(path string) bool { return strings.Contains(path+"/", "/internal/") }
 
+func ours(t *types.TypeName) bool { return t.Pkg() != nil && strings.HasPrefix(t.Pkg().Path(), module) }
+
+// implementation reports whether t belongs to the inside of a node.
+func implementation(t *types.TypeName) bool {
+	top, _, _ := strings.Cut(path(t.Pkg()), "/")
+	return !hidden(t) && (top == "broker" || top == "cluster" || top == "fsm")
+}
+
 // hidden reports whether t is a type of this module that other modules cannot name.
 func hidden(t *types.TypeName) bool {
-	return t.Pkg() != nil && strings.HasPrefix(t.Pkg().Path(), module) && (internal(t.Pkg().Path()) || !t.Exported())
+	return ours(t) && (internal(t.Pkg().Path()) || !t.Exported())
 }
 
 func (d *description) add(o types.Object, format string, arguments ...any) {
@@ -72,6 +81,33 @@ func (d *description) object(o types.Object) {
 			d.named(o, t)
 		} else {
 			d.add(o, "type %s = %s", o.Name(), d.text(o.Type()))
+		}
+	}
+}
+
+// mentioned describes a type of another package that a documented signature mentions.
+func (d *description) mentioned(o *types.TypeName, t *types.Named) {
+	switch u := t.Underlying().(type) {
+	case *types.Basic:
+		d.named(o, t)
+		for _, name := range o.Pkg().Scope().Names() {
+			if c, ok := o.Pkg().Scope().Lookup(name).(*types.Const); ok && c.Exported() && c.Type() == t {
+				d.object(c)
+			}
+		}
+	case *types.Struct:
+		if !implementation(o) {
+			d.named(o, t)
+			return
+		}
+		for f := range u.Fields() {
+			if slices.Contains(partlyDocumented[path(o.Pkg())+"."+o.Name()], f.Name()) {
+				d.add(o, "type %s struct, %s %s", o.Name(), f.Name(), d.text(f.Type()))
+			}
+		}
+	default:
+		if !implementation(o) {
+			d.named(o, t)
 		}
 	}
 }
@@ -128,6 +164,10 @@ func (d *description) fields(o *types.TypeName, t *types.Named, s *types.Struct)
 		if pointer, ok := inner.Underlying().(*types.Pointer); ok {
 			inner = pointer.Elem()
 		}
+		if named, ok := types.Unalias(inner).(*types.Named); ok && ours(named.Obj()) &&
+			implementation(named.Obj()) && !slices.Contains(d.roots, named.Obj().Pkg()) {
+			continue
+		}
 		if embedded, ok := inner.Underlying().(*types.Struct); ok && f.Embedded() && embedded != s {
 			d.fields(o, t, embedded)
 		}
@@ -141,9 +181,9 @@ func (d *description) text(t types.Type) string {
 		o := t.Obj()
 		if alias := d.aliases[o]; alias != nil {
 			o = alias
-		} else if hidden(o) && !d.reached[o] {
+		} else if ours(o) && (hidden(o) || !slices.Contains(d.roots, o.Pkg())) && !d.reached[o] {
 			d.reached[o] = true
-			d.named(o, t.Origin())
+			d.mentioned(o, t.Origin())
 		}
 		name := o.Name()
 		if o.Pkg() != nil {

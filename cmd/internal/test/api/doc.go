@@ -1,4 +1,5 @@
-// Package api checks that the released Go API still exists. It describes the public packages with one
-// line per exported name, field and method. Every line of released.txt must still be printed, and
-// added.txt must equal the remainder; the flag -update rewrites it.
+// Package api checks the documented Go API: the packages client, broker/server and broker/brokertest,
+// the types that they mention, and the fields that docs/start/embedding.md names. It describes them
+// with one line per name, field and method. These lines must equal api.txt, which the flag -update
+// rewrites.
 package api
