@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -14,6 +15,8 @@ type (
 	TopicPermissionInfo = access.TopicPermissionInfo
 	Adoption            = access.Adoption
 	AccessDefaults      = access.Defaults
+	DefaultLogin        = access.DefaultLogin
+	DefaultLogins       = access.DefaultLogins
 )
 
 func (s *state) applyPutUser(c *PutUser) Result {
@@ -34,6 +37,16 @@ func (s *state) applyDeleteUser(c *DeleteUser) Result {
 		s.entry.resourcesChanged = true
 	}
 	return Result{}
+}
+
+func (s *state) applySetDefaultLogin(c *SetDefaultLogin) Result {
+	before := s.access.DefaultLogins().Current()
+	r := s.access.SetDefaultLogin(c)
+	if r.Created { // the first login replaces that of guest
+		s.entry.accessChanged = true
+		s.entry.users = append(s.entry.users, cmp.Or(before.Name, "guest"), strings.Clone(c.Name))
+	}
+	return r
 }
 
 // accessChanged adds a change to the effects of the current entry.
@@ -70,7 +83,14 @@ func (m *Machine) Adoption(name string) (Adoption, bool) {
 	return stateOf(m).access.Adoption(name)
 }
 
-// AccessDefaults returns the facts that decide the default for anonymous access.
+// DefaultLogins returns the logins that the nodes' settings have given the default user.
+func (m *Machine) DefaultLogins() DefaultLogins {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return stateOf(m).access.DefaultLogins()
+}
+
+// AccessDefaults returns facts about the history of the cluster's users.
 func (m *Machine) AccessDefaults() AccessDefaults {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -119,3 +139,14 @@ func (i *accountsSection) rows() *access.Image  { return (*access.Image)(i) }
 func (i *accountsSection) capture(v *saver)     { *i.rows() = v.access.Image() }
 func (i *accountsSection) load(l *loader) error { return l.access.Load(i.rows()) }
 func (i *accountsSection) renumber(by offsets)  { i.rows().Renumber(by.object, by.user) }
+
+// defaultLoginsSection belongs to the cluster's settings, so a restore keeps the target's.
+type defaultLoginsSection struct{ Logins DefaultLogins }
+
+func (i *defaultLoginsSection) capture(v *saver) { i.Logins = v.access.DefaultLogins }
+func (i *defaultLoginsSection) renumber(offsets) {}
+
+func (i *defaultLoginsSection) load(l *loader) error {
+	l.access.LoadDefaultLogins(i.Logins)
+	return nil
+}

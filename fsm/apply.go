@@ -281,6 +281,8 @@ func (s *state) dispatch(c Command) Result {
 		return s.access.DeleteTopicPermission(c)
 	case *AdoptDefaultUser:
 		return s.access.AdoptDefaultUser(c, maps.Keys(s.vhosts))
+	case *SetDefaultLogin:
+		return s.applySetDefaultLogin(c)
 	case *MarkNewCluster:
 		s.entry.accessChanged = s.access.MarkNewCluster() || s.entry.accessChanged
 	case *PutVhostSettings:

@@ -64,6 +64,7 @@ type (
 	DeleteTopicPermission = command.DeleteTopicPermission
 	AdoptDefaultUser      = command.AdoptDefaultUser
 	MarkNewCluster        = command.MarkNewCluster
+	SetDefaultLogin       = command.SetDefaultLogin
 	PutVhostSettings      = command.PutVhostSettings
 	PutShovel             = command.PutShovel
 	PutUpstream           = command.PutUpstream

@@ -62,6 +62,7 @@ const (
 	LevelCopyOrigins      = feature.CopyOrigins
 	LevelGuards           = feature.Guards
 	LevelStreamProtocol   = feature.StreamProtocol
+	LevelDefaultLogin     = feature.DefaultLogin
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

@@ -33,7 +33,8 @@ func (i *image) state(messages map[uint64]*msgstore.Queue) (*state, error) {
 func (i *image) fill(s *state, messages map[uint64]*msgstore.Queue) error {
 	l := &loader{state: s, image: i, messages: messages}
 	err := l.run(i.loadGlobals, i.loadVhosts, i.v11.Limits.load, i.v5.loadSettings,
-		i.scale.load, i.sessions.load, i.nativeClients.load, i.accounts.load, i.loadParameters, i.loadPolicies)
+		i.scale.load, i.sessions.load, i.nativeClients.load, i.accounts.load, i.defaultLogins.load,
+		i.loadParameters, i.loadPolicies)
 	if err != nil {
 		return err
 	}

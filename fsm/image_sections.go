@@ -52,6 +52,7 @@ type sections struct {
 	trash         trashSection
 	streamNames   streamNamesSection
 	streamEnds    streamEndsSection
+	defaultLogins defaultLoginsSection
 }
 
 type listedSection struct {
@@ -86,6 +87,7 @@ func (i *image) list() []listedSection {
 		{feature.Trash, &i.trash},
 		{feature.StreamProtocol, &i.streamNames},
 		{feature.StreamProtocol, &i.streamEnds},
+		{feature.DefaultLogin, &i.defaultLogins},
 	}
 }
 

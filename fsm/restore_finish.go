@@ -106,7 +106,7 @@ func (i *image) keepCluster(target *image) {
 	i.restore.IDOffset = lastID + 1 - target.Index
 	i.Index, i.Term = target.Index, target.Term
 	i.holds.Recovery, i.scale = target.holds.Recovery, target.scale
-	i.v30.DelayIDLimit = target.v30.DelayIDLimit
+	i.v30.DelayIDLimit, i.defaultLogins = target.v30.DelayIDLimit, target.defaultLogins
 	i.Cluster, i.Leader, i.Boots = target.Cluster, target.Leader, target.Boots
 	i.Cursor, i.Uploads, i.sessions.Records, i.nativeClients.Records = [2]uint64{}, nil, nil, nil
 	for _, p := range target.v5.Parameters {

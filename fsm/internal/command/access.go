@@ -2,9 +2,9 @@ package command
 
 import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
-// The commands in this file need feature level 2. They fail with PreconditionFailed if a field is
-// invalid or a limit is reached, and set Applied.Access if they change anything. The state machine
-// stores password hashes without interpreting them, and never puts one into a Result.
+// The commands in this file fail with PreconditionFailed if a field is invalid or a limit is reached,
+// and set Applied.Access if they change anything. The state machine stores password hashes without
+// interpreting them, and never puts one into a Result.
 
 // Limits of users and permissions.
 const (
@@ -13,6 +13,7 @@ const (
 	MaxPermissions      = 262_144 // in all vhosts together
 	MaxTopicPermissions = 262_144 // in all vhosts together
 	MaxAdoptions        = 1024    // distinct names given to AdoptDefaultUser
+	MaxDefaultLogins    = 256     // that SetDefaultLogin remembers
 	MaxHashBytes        = 1024    // of a password hash, as text
 )
 
@@ -157,7 +158,25 @@ func decodeAdoptDefaultUser(d *Decoder) Command {
 	return &AdoptDefaultUser{Name: d.Str(), Algorithm: d.Str(), Hash: d.Str(), Previous: d.Str()}
 }
 
-// MarkNewCluster sets AccessDefaults.NewCluster.
+// SetDefaultLogin gives the default user a name and a password hash, which must not be empty. The
+// state remembers the logins that it replaces; beyond MaxDefaultLogins, it forgets the oldest.
+//
+// The command succeeds without effect unless the current login has the hash Previous, and the
+// adoption of Name has the hash Adopted ("" for none in both). Result.Created is true if it takes effect.
+type SetDefaultLogin struct{ Name, Algorithm, Hash, Previous, Adopted string }
+
+func (SetDefaultLogin) opcode() Opcode { return OpSetDefaultLogin }
+
+func (c SetDefaultLogin) appendTo(b []byte) []byte {
+	return appendStrings(wire.AppendArray(b, 5), c.Name, c.Algorithm, c.Hash, c.Previous, c.Adopted)
+}
+
+func decodeSetDefaultLogin(d *Decoder) Command {
+	d.ExpectArray(5)
+	return &SetDefaultLogin{Name: d.Str(), Algorithm: d.Str(), Hash: d.Str(), Previous: d.Str(), Adopted: d.Str()}
+}
+
+// MarkNewCluster sets AccessDefaults.NewCluster. Only the logs of releases up to 0.6.0 have it.
 type MarkNewCluster struct{}
 
 func (MarkNewCluster) opcode() Opcode { return OpMarkNewCluster }

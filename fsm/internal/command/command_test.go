@@ -39,7 +39,7 @@ func samples() []Command {
 		&PutUser{"u", []string{"administrator", "t"}, "a", "h", true, false}, &PutUser{Name: "u", KeepPassword: true},
 		&DeleteUser{"u"}, &PutPermission{1, "u", "^c", "^w", "^r"}, &DeletePermission{1, "u"},
 		&PutTopicPermission{1, "u", "e", "^w", "^r"}, &DeleteTopicPermission{1, "u", "e", true},
-		&AdoptDefaultUser{"u", "a", "h", "p"}, &MarkNewCluster{},
+		&AdoptDefaultUser{"u", "a", "h", "p"}, &MarkNewCluster{}, &SetDefaultLogin{"u", "a", "h", "p", "o"},
 		&PutVhostSettings{1, VhostSettings{"d", []string{"a", "b"}, "quorum", true, false, true}},
 		&PutParameter{1, "shovel", "p", "{}"}, &DeleteParameter{1, "shovel", "p", "{}"},
 		&Enqueue{"q", []Publish{{Vhost: 1, Exchange: "e", RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b")}}},

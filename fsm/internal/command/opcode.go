@@ -106,6 +106,7 @@ const (
 	OpStoreOffset           Opcode = 132
 	OpDeleteStreamName      Opcode = 133
 	OpCountSubscription     Opcode = 134
+	OpSetDefaultLogin       Opcode = 135
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -164,6 +165,7 @@ func init() {
 		OpDeleteTopicPermission: {level: 2, decode: decodeDeleteTopicPermission, once: true},
 		OpAdoptDefaultUser:      {level: 2, decode: decodeAdoptDefaultUser},
 		OpMarkNewCluster:        {level: 2, decode: decodeMarkNewCluster},
+		OpSetDefaultLogin:       {level: feature.DefaultLogin, decode: decodeSetDefaultLogin},
 		OpPutVhostSettings:      {level: 3, decode: decodePutVhostSettings},
 		OpPutParameter:          {level: 3, decode: decodePutParameter},
 		OpDeleteParameter:       {level: 3, decode: decodeDeleteParameter},

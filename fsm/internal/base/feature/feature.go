@@ -6,7 +6,7 @@
 package feature
 
 // Max is the highest level that this release supports.
-const Max = 28
+const Max = 29
 
 // A released level never changes.
 const (
@@ -249,4 +249,8 @@ const (
 	// IDs of its publishers and the offsets of its consumers. A stream that replaces one with such
 	// consumers continues its offsets.
 	StreamProtocol = 28
+
+	// DefaultLogin is the level from which the cluster stores the default user's name and password hash.
+	// Below it, each node takes them from its own settings.
+	DefaultLogin = 29
 )

@@ -21,6 +21,8 @@ type Table struct {
 	defaults  Defaults
 	adoptions map[string]Adoption // by user name
 
+	defaultLogins DefaultLogins
+
 	users            map[string]*user
 	userRows         cowlist.List[user]
 	permissions      cowlist.List[permission]
@@ -118,7 +120,7 @@ func adoptionDigest(name string, a Adoption) uint64 {
 
 // Mix folds the fields that belong to no object into h.
 func (t *Table) Mix(h uint64) uint64 {
-	return digest.Bools(digest.Mix(h, t.lastUser), t.defaults.NewCluster, t.defaults.UsersCreated)
+	return t.defaultLogins.mix(digest.Bools(digest.Mix(h, t.lastUser), t.defaults.NewCluster, t.defaults.UsersCreated))
 }
 
 func (t *Table) nextUserNumber() uint64 {

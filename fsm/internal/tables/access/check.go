@@ -50,16 +50,19 @@ func (t *Table) checkPutUser(c *command.PutUser) command.Result {
 	return command.Result{}
 }
 
+func checkDefaultUser(name, algorithm, hash string) command.Result {
+	if r := command.CheckLabel("user name", name); r.Code != command.OK {
+		return r
+	}
+	if hash == "" { // an empty record could not be told from no record
+		return command.Invalid("cannot store default user '%s' without a password: set --default-password", name)
+	}
+	return checkPassword(algorithm, hash)
+}
+
 func (t *Table) checkAdoption(c *command.AdoptDefaultUser) command.Result {
-	if r := command.CheckLabel("user name", c.Name); r.Code != command.OK {
+	if r := checkDefaultUser(c.Name, c.Algorithm, c.Hash); r.Code != command.OK {
 		return r
-	}
-	if r := checkPassword(c.Algorithm, c.Hash); r.Code != command.OK {
-		return r
-	}
-	if c.Hash == "" { // an empty record could not be told from no record
-		return command.Invalid(
-			"cannot store default user '%s' without a password: set --default-password", c.Name)
 	}
 	if _, ok := t.adoptions[c.Name]; !ok && len(t.adoptions) >= command.MaxAdoptions {
 		return command.Invalid("cannot store default user '%s': the cluster has reached "+

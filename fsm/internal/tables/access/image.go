@@ -121,8 +121,8 @@ func (i *Image) Renumber(base, userBase uint64) {
 
 // Keep adds to a backup the users and permissions of the cluster that restores it. Where both have
 // one, the backup's wins, except that the cluster's own administrators and adoptions stay as they
-// are. Anonymous access stays restricted if either restricted it. vhosts maps the numbers of the
-// cluster's vhosts to those of the backup's with the same names. See FinishRestore for defaultUser.
+// are. vhosts maps the numbers of the cluster's vhosts to those of the backup's with the same
+// names. See FinishRestore for defaultUser.
 //
 // It relies on Load, in which a later item replaces an earlier one with the same key.
 func (i *Image) Keep(own *Image, vhosts map[uint64]uint64, defaultUser string) {

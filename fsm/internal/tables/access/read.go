@@ -30,7 +30,7 @@ type Adoption struct {
 	Algorithm, Hash string // the configured password at that time
 }
 
-// Defaults holds the facts that decide the default for anonymous access. Neither is ever cleared.
+// Defaults holds facts about the history of the cluster's users. Neither is ever cleared.
 type Defaults struct {
 	NewCluster   bool // MarkNewCluster was applied
 	UsersCreated bool // PutUser has created a user
@@ -66,7 +66,7 @@ func (t *Table) Adoption(name string) (Adoption, bool) {
 	return a, ok
 }
 
-// Defaults returns the facts that decide the default for anonymous access.
+// Defaults returns facts about the history of the cluster's users.
 func (t *Table) Defaults() Defaults { return t.defaults }
 
 // Permission looks up the permission of a user for a vhost.
@@ -92,13 +92,14 @@ type View struct {
 	lastUser                      uint64
 	defaults                      Defaults
 	Adoptions                     map[string]Adoption
+	DefaultLogins                 DefaultLogins
 	users                         cowlist.View[user]
 	permissions, topicPermissions cowlist.View[permission]
 }
 
 // View captures the table. It needs exclusive access, like a change.
 func (t *Table) View() View {
-	return View{lastUser: t.lastUser, defaults: t.defaults, Adoptions: maps.Clone(t.adoptions),
+	return View{lastUser: t.lastUser, defaults: t.defaults, Adoptions: maps.Clone(t.adoptions), DefaultLogins: t.defaultLogins,
 		users: t.userRows.View(), permissions: t.permissions.View(), topicPermissions: t.topicPermissions.View()}
 }
 
