@@ -261,6 +261,12 @@ func (s *state) dispatch(c Command) Result {
 		}
 	case *ScaleLimits:
 		s.scale = scale.Of(uint64(c.Percent))
+	case *PutConsoleKey:
+		if s.consoleKey == "" {
+			s.consoleKey = string([]byte(c.Key))
+		}
+	case *LogOut:
+		return s.applyLogOut(c)
 	case *PutLimit:
 		return s.applyPutLimit(c)
 	case *PutPolicy:

@@ -87,6 +87,8 @@ type (
 	CreateVhost           = command.CreateVhost
 	PauseQueue            = command.PauseQueue
 	ScaleLimits           = command.ScaleLimits
+	PutConsoleKey         = command.PutConsoleKey
+	LogOut                = command.LogOut
 	Previewed             = command.Previewed
 	Schedule              = command.Schedule
 	EnqueueScheduled      = command.EnqueueScheduled
@@ -211,6 +213,8 @@ const (
 	OpCreateVhost           = command.OpCreateVhost
 	OpPauseQueue            = command.OpPauseQueue
 	OpScaleLimits           = command.OpScaleLimits
+	OpPutConsoleKey         = command.OpPutConsoleKey
+	OpLogOut                = command.OpLogOut
 	OpPreviewed             = command.OpPreviewed
 	OpSchedule              = command.OpSchedule
 	OpEnqueueScheduled      = command.OpEnqueueScheduled

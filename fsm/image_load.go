@@ -46,7 +46,7 @@ func (i *image) fill(s *state, messages map[uint64]*msgstore.Queue) error {
 		i.insertQueues,
 		// What refers to queues.
 		i.mqttQueues.pair, i.loadBindings, i.streams.load, i.streamNames.load, i.loadProducers, i.loadUploadsAndWindows,
-		i.streamEnds.load, i.annotated.load, i.workQueues.loadDelayIDs, i.mqtt.load, i.restore.load)
+		i.streamEnds.load, i.annotated.load, i.workQueues.loadDelayIDs, i.mqtt.load, i.console.load, i.restore.load)
 }
 
 func (l *loader) run(steps ...func(*loader) error) error {

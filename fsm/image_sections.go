@@ -53,6 +53,7 @@ type sections struct {
 	streamNames   streamNamesSection
 	streamEnds    streamEndsSection
 	defaultLogins defaultLoginsSection
+	console       consoleSection
 }
 
 type listedSection struct {
@@ -88,6 +89,7 @@ func (i *image) list() []listedSection {
 		{feature.StreamProtocol, &i.streamNames},
 		{feature.StreamProtocol, &i.streamEnds},
 		{feature.DefaultLogin, &i.defaultLogins},
+		{feature.Logouts, &i.console},
 	}
 }
 

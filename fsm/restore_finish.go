@@ -105,8 +105,8 @@ func (i *image) keepCluster(target *image) {
 	lastID := max(i.Index+i.restore.IDOffset, target.Index+target.restore.IDOffset)
 	i.restore.IDOffset = lastID + 1 - target.Index
 	i.Index, i.Term = target.Index, target.Term
-	i.holds.Recovery, i.scale = target.holds.Recovery, target.scale
 	i.v30.DelayIDLimit, i.defaultLogins = target.v30.DelayIDLimit, target.defaultLogins
+	i.holds.Recovery, i.scale, i.console = target.holds.Recovery, target.scale, target.console
 	i.Cluster, i.Leader, i.Boots = target.Cluster, target.Leader, target.Boots
 	i.Cursor, i.Uploads, i.sessions.Records, i.nativeClients.Records = [2]uint64{}, nil, nil, nil
 	for _, p := range target.v5.Parameters {

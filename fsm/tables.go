@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/clients"
 	"github.com/warrenmq/warren/fsm/internal/tables/dedup"
 	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
+	"github.com/warrenmq/warren/fsm/internal/tables/logout"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
@@ -39,6 +40,8 @@ type tables struct {
 	streamNames  streamname.Table
 	streamEnds   streamend.Table
 	scale        scale.Factor
+	logouts      logout.Table
+	consoleKey   string
 }
 
 // LimitScale returns the percentage that the last ScaleLimits has set, or 100.
@@ -73,7 +76,7 @@ func (s *state) initTables() {
 func (t *tables) hashSum() uint64 {
 	return t.access.Sum() + t.parameters.Sum() + t.policies.Sum() + t.records.sum + t.dedup.Sum() + t.uploads.Sum() +
 		t.producers.Sum() + t.annotations.Sum() + t.failures.Sum() + t.mqttSessions.Sum() + t.retained.Sum() + t.clients.Sum() +
-		t.delayIDs.Sum() + t.trash.Sum() + t.streamNames.Sum() + t.streamEnds.Sum() + t.scale.Sum()
+		t.delayIDs.Sum() + t.trash.Sum() + t.streamNames.Sum() + t.streamEnds.Sum() + t.scale.Sum() + t.logouts.Sum()
 }
 
 // deleteVhost skips the tables whose rows belong to a session, an exchange or a queue. The ends of
@@ -117,6 +120,7 @@ type clientTables struct {
 	trash                 trash.Image
 	streamNames           streamname.View
 	streamEnds            streamend.View
+	console               consoleSection
 }
 
 func (t *tables) view() tablesView {
@@ -126,7 +130,7 @@ func (t *tables) view() tablesView {
 	v.policies, v.keptPolicies, v.combinable = t.policies.View()
 	v.clientTables = clientTables{t.records.view(), t.clients.View(), t.uploads.View(), t.dedup.View(), t.producers.View(),
 		t.annotations.View(), t.failures.View(), t.mqttSessions.View(), t.retained.View(), t.delayIDs.View(), t.trash.Image(),
-		t.streamNames.View(), t.streamEnds.View()}
+		t.streamNames.View(), t.streamEnds.View(), consoleSection{t.consoleKey, t.logouts.Rows()}}
 	return v
 }
 

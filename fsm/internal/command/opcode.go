@@ -107,6 +107,8 @@ const (
 	OpDeleteStreamName      Opcode = 133
 	OpCountSubscription     Opcode = 134
 	OpSetDefaultLogin       Opcode = 135
+	OpPutConsoleKey         Opcode = 136
+	OpLogOut                Opcode = 137
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -221,6 +223,8 @@ func init() {
 		OpStoreOffset:           {level: feature.StreamProtocol, decode: decodeStoreOffset},
 		OpDeleteStreamName:      {level: feature.StreamProtocol, decode: decodeDeleteStreamName},
 		OpCountSubscription:     {level: feature.StreamProtocol, decode: decodeCountSubscription},
+		OpPutConsoleKey:         {level: feature.Logouts, decode: decodePutConsoleKey},
+		OpLogOut:                {level: feature.Logouts, decode: decodeLogOut},
 	}
 }
 

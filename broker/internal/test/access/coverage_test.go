@@ -150,6 +150,8 @@ var brokerOpcodes = map[string]string{
 	"MemberBoots":         "records restarts of nodes",
 	"Audit":               "compares the nodes' states",
 	"FoundCluster":        "a cluster is formed",
+	"PutConsoleKey":       "the cluster has no key for the console's sessions",
+	"LogOut":              "only over HTTP, for the session of the request",
 	"MarkNewCluster":      "a cluster is formed",
 	"RaiseFeatureLevel":   "all nodes support a higher level",
 	"PublishEvent":        "a change matches a binding of the event exchange, which needed a permission",

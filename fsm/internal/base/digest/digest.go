@@ -43,6 +43,7 @@ const (
 	SeedTrash       = 0x428a2f98d728ae22
 	SeedStreamName  = 0x7137449123ef65cd
 	SeedStreamEnd   = 0xb5c0fbcfec4d3b2f
+	SeedLogout      = 0xe9b5dba58189dbbc
 )
 
 // Mix folds the word x into the hash h. The result depends on the order of the words.

@@ -253,4 +253,7 @@ const (
 	// DefaultLogin is the level from which the cluster stores the default user's name and password hash.
 	// Below it, each node takes them from its own settings.
 	DefaultLogin = 29
+	// Logouts is the level from which a logout ends a session of the console on every node, and the
+	// session of a user whose password Warren checks does not contain that password.
+	Logouts = 29
 )
