@@ -24,7 +24,7 @@ type accessControl struct {
 	reportLogin func(*auth.Login, *auth.Identity, *auth.LoginError)
 
 	settings                        auth.Settings
-	statusLogin, stopRevokedShovels bool          // see Config
+	statusLogin, keepRevokedShovels bool          // see Config
 	changes                         atomic.Uint64 // see ParameterWatch.AccessChanges
 }
 

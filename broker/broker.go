@@ -102,9 +102,9 @@ type Config struct {
 	StatusLogin bool
 	// EventsWithoutTag lets users without the monitoring tag bind to the event exchange.
 	EventsWithoutTag bool
-	// StopRevokedShovels stops a shovel while the user who set it is deleted or lacks the access that
-	// it needs. Otherwise the shovel is only reported.
-	StopRevokedShovels bool
+	// KeepRevokedShovels only reports a shovel or a federation link whose stored user, who set it, is
+	// deleted or lacks the access that it needs. Otherwise it stops.
+	KeepRevokedShovels bool
 	// Tokens verifies OAuth 2 tokens. If it is nil, none is accepted.
 	Tokens auth.TokenVerifier
 	// Prepare, if not nil, runs at the start of each leadership, before any client is served. cold
@@ -215,7 +215,7 @@ func New(c Config) *Broker {
 	users, audit := auth.NewDirectory(settings), auth.NewAudit(c.Logger)
 	b.control = accessControl{users: users, audit: audit, logins: auth.NewAuthenticator(users, c.Tokens, b.catchUp, audit),
 		totals: &b.stats.totals, reportLogin: b.reportLogin,
-		settings: settings, statusLogin: c.StatusLogin, stopRevokedShovels: c.StopRevokedShovels}
+		settings: settings, statusLogin: c.StatusLogin, keepRevokedShovels: c.KeepRevokedShovels}
 	if providers, _ := c.Tokens.(auth.Providers); providers.Open != nil {
 		b.control.open, providers.Open.Announce = providers.Open, b.announceLogin
 	}

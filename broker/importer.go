@@ -124,7 +124,7 @@ func (i *Importer) Apply(ctx context.Context, changes []Change) error {
 		}
 		c := change.Command(v.Number)
 		if p, ok := c.(fsm.PutParameter); ok {
-			c = i.leadership.withSetter(p, i.identity, nil)
+			c = i.leadership.withSetter(v, p, i.identity, nil)
 		}
 		if err := i.submissions.Check(c); err != nil {
 			return err

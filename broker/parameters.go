@@ -34,7 +34,7 @@ func (s *Session) PutParameter(ctx context.Context, component, name, value strin
 		return false, err
 	}
 	c := fsm.PutParameter{Vhost: vhost, Component: component, Name: name, Value: value}
-	r, err := s.submissions.Call(ctx, s.leadership.withSetter(c, s.permit.Identity(), checked))
+	r, err := s.submissions.Call(ctx, s.leadership.withSetter(s.Vhost, c, s.permit.Identity(), checked))
 	return r.Created, err
 }
 

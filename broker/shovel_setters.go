@@ -17,7 +17,7 @@ import (
 const maxAuditedShovels = 100
 
 // withSetter returns a command that sets a parameter and, for a shovel or an upstream, records who sets it.
-func (l *leadership) withSetter(p fsm.PutParameter, id *auth.Identity, checked []uint64) fsm.Command {
+func (l *leadership) withSetter(v fsm.VhostInfo, p fsm.PutParameter, id *auth.Identity, checked []uint64) fsm.Command {
 	c := fsm.PutShovel{Vhost: p.Vhost, Name: p.Name, Value: p.Value, Checked: checked}
 	switch {
 	case !spec.HasURIs(p.Component) || id == nil || id.IsEmbedded() || l.machine.CheckFeatureLevel(c).Code != fsm.OK:
@@ -26,6 +26,12 @@ func (l *leadership) withSetter(p fsm.PutParameter, id *auth.Identity, checked [
 		c.SetterKind = fsm.SetByAnonymous
 	case id.IsToken():
 		c.SetterKind, c.Setter = fsm.SetByToken, id.Name
+	case auth.HasToken(id) && !l.maySet(id.Name, fsm.ParameterInfo{Vhost: v, Component: p.Component, Value: p.Value}):
+		// The stored user needs a tag of the token, so only its deletion can be checked later.
+		c.SetterKind, c.Setter = fsm.SetByToken, id.Name
+		if l.machine.FeatureLevel() >= fsm.LevelTokenSetters {
+			c.SetterNumber = auth.StoredNumber(id)
+		}
 	default:
 		c.SetterKind, c.Setter, c.SetterNumber = fsm.SetByUser, id.Name, auth.StoredNumber(id)
 	}
@@ -35,27 +41,35 @@ func (l *leadership) withSetter(p fsm.PutParameter, id *auth.Identity, checked [
 	return c
 }
 
-// Revocation returns why the user who set a listed shovel could not set it now, or "". The rights of
-// a token or an anonymous client cannot be checked again.
-func (w ParameterWatch) Revocation(p *fsm.ShovelInfo) string {
-	if p.SetterKind != fsm.SetByUser {
-		return ""
-	}
-	l := w.leadership
-	id := auth.Current(l.control.users, p.Setter)
+// maySet reports whether the named stored or default user could set a shovel or an upstream now.
+func (l *leadership) maySet(name string, p fsm.ParameterInfo) bool {
+	id := auth.Current(l.control.users, name)
 	user, err := l.control.users.Resolve(id)
-	if err != nil || p.SetterDeleted {
-		return fmt.Sprintf("user %q, who set it, was deleted", p.Setter)
+	setter := permit.New(&l.permits, permit.Client{Actor: auth.Actor{User: name}, Vhost: p.Vhost, Operator: true})
+	return err == nil && user.Is(auth.Policymaker) && setter.Grant(id, user) == nil &&
+		setter.ParameterValue(p.Component, p.Value, "") == nil
+}
+
+// Revocation returns why the stored user who set a listed shovel could not set it now, or "". The rights
+// of a token, an anonymous client or a former default user cannot be checked again.
+func (w ParameterWatch) Revocation(p *fsm.ShovelInfo) string {
+	deleted := p.SetterDeleted
+	if !deleted && p.SetterKind == fsm.SetByUser && !w.leadership.maySet(p.Setter, p.ParameterInfo) {
+		if _, stored := w.machine.User(p.Setter); stored {
+			return fmt.Sprintf("user %q, who set it, has lost the access that it needs", p.Setter)
+		}
+		// The user was either deleted after p was listed, or never stored.
+		current, _ := w.Shovel(&p.ParameterInfo)
+		deleted = current.SetterDeleted
 	}
-	setter := permit.New(&l.permits, permit.Client{Actor: auth.Actor{User: p.Setter}, Vhost: p.Vhost, Operator: true})
-	if !user.Is(auth.Policymaker) || setter.Grant(id, user) != nil || setter.ParameterValue(p.Component, p.Value, "") != nil {
-		return fmt.Sprintf("user %q, who set it, has lost the access that it needs", p.Setter)
+	if deleted {
+		return fmt.Sprintf("user %q, who set it, was deleted", p.Setter)
 	}
 	return ""
 }
 
-// StopsRevoked returns Config.StopRevokedShovels. The watch must not be the zero value.
-func (w ParameterWatch) StopsRevoked() bool { return w.leadership.control.stopRevokedShovels }
+// StopsRevoked reports whether a Revocation stops its shovel. The watch must not be the zero value.
+func (w ParameterWatch) StopsRevoked() bool { return !w.leadership.control.keepRevokedShovels }
 
 // ShovelRow names a shovel that a user has set, or that runs as that user.
 type ShovelRow struct {
@@ -83,7 +97,7 @@ func (w ParameterWatch) ShovelsOf(user string) (rows []ShovelRow) {
 			cause = strings.TrimSuffix(fmt.Sprintf("vhost %q was deleted; %s", name, cause), "; ")
 		}
 		if cause != "" {
-			row.Warning = fmt.Sprintf("%s %q in vhost %q %s: %s; delete the %[1]s or set it again",
+			row.Warning = fmt.Sprintf("%s %q in vhost %q %s: %s; delete the %[1]s or set it again as a user who has access",
 				p.Component, p.Name, p.Vhost.Name, effect, cause)
 		}
 		if cause != "" || p.Component == spec.Component {

@@ -63,6 +63,8 @@ const (
 	LevelGuards           = feature.Guards
 	LevelStreamProtocol   = feature.StreamProtocol
 	LevelDefaultLogin     = feature.DefaultLogin
+	LevelLogouts          = feature.Logouts
+	LevelTokenSetters     = feature.TokenSetters
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

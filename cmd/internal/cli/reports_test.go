@@ -183,7 +183,7 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 			{"src-uri":"amqp://","src-queue":"from","dest-uri":["amqp://","amqp:///spare"],"dest-queue":"to"}}]}`)
 		const login = " --user mover --password p"
 		runSteps(t, step{line: "definitions import " + file + login},
-			step{"set user mover --tags policymaker", 0, "", `shovel "s" in vhost "/" keeps running`},
+			step{"set user mover --tags policymaker", 0, "", `shovel "s" in vhost "/" is stopped`},
 			step{"set permission mover --read .*", 0, "", `shovel "s"`},
 			step{"delete permission mover", 0, "", `shovel "s"`},
 			step{line: "set user mover --tags administrator"},

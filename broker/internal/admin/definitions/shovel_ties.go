@@ -1,6 +1,8 @@
 package definitions
 
 import (
+	"slices"
+
 	"github.com/warrenmq/warren/broker/internal/format/spec"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -34,6 +36,9 @@ func brokenTies(s *fsm.ShovelInfo) (list []reference) {
 	}
 	for _, name := range s.DeletedUsers {
 		list = append(list, reference{section: users, name: name})
+	}
+	if s.SetterDeleted && !slices.Contains(s.DeletedUsers, s.Setter) {
+		list = append(list, reference{section: users, name: s.Setter})
 	}
 	return list
 }

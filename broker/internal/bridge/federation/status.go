@@ -85,7 +85,7 @@ func (p *Planner) Problems(r *shovel.Runner) (list []nodeinfo.Problem) {
 		}
 		list = append(list, nodeinfo.Problem{Summary: summary, Advice: advice})
 	}
-	var lossy, waiting, foreign, down, shared, refused, revoked []string
+	var lossy, waiting, foreign, down, shared, refused, stopped, revoked []string
 	for _, s := range Current(r) {
 		if s.Reason == shovel.HeldReason { // shovel.Problems reports the hold
 			continue
@@ -98,7 +98,9 @@ func (p *Planner) Problems(r *shovel.Runner) (list []nodeinfo.Problem) {
 		if full := shovel.Refused(&s.Status); full != "" {
 			waiting = append(waiting, subject+" is delayed: "+full)
 		}
-		if s.State != shovel.Running && strings.Contains(s.Reason, errForeign.Error()) {
+		if s.StopCause != "" {
+			stopped = append(stopped, subject+" is stopped: "+s.StopCause)
+		} else if s.State != shovel.Running && strings.Contains(s.Reason, errForeign.Error()) {
 			foreign = append(foreign, subject+" is down, because its queue on the upstream belongs to another cluster")
 		} else if s.State != shovel.Running && s.Reason != "" {
 			down = append(down, subject+" is down")
@@ -118,6 +120,7 @@ func (p *Planner) Problems(r *shovel.Runner) (list []nodeinfo.Problem) {
 	add(waiting, shovel.RefusedAdvice)
 	add(shared, "give each site its own cluster name")
 	add(refused, "delete those bindings, or widen the login's topic permissions on the upstream")
-	add(revoked, "delete the upstream or set it again, or use --revoked-shovels stop")
+	add(stopped, shovel.SetAgain("upstream"))
+	add(revoked, shovel.SetAgain("upstream")+", or unset --revoked-shovels")
 	return list
 }

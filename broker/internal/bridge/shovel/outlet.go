@@ -23,6 +23,7 @@ type outlet struct {
 	retries bool                                     // reconnect-delay is not 0
 	bodies  storedBodies
 	status  *tracker
+	setter  *setterCheck
 
 	current destination // nil if disconnected
 	failure error       // why it is disconnected; nil to reconnect at once
@@ -74,7 +75,7 @@ func (o *outlet) send(l lifetime, batch []*message) error {
 		if err := o.connect(l); err != nil {
 			return err
 		}
-		if o.current.blocked() {
+		if o.current.blocked() || o.setter.revoked() {
 			_ = sleep(l.running, blockedRecheck)
 			continue
 		}

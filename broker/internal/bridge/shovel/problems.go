@@ -37,8 +37,8 @@ func Problems(r *Runner) (list []nodeinfo.Problem) {
 		return nil
 	}
 	list = r.holdProblems()
-	revoked := problemKind{advice: setAgain(spec.Component) + ", or use --revoked-shovels stop"}
-	stopped := problemKind{advice: setAgain(spec.Component)}
+	revoked := problemKind{advice: SetAgain(spec.Component) + ", or unset --revoked-shovels"}
+	stopped := problemKind{advice: SetAgain(spec.Component)}
 	waiting := problemKind{advice: "delete shovels, and set max-shovels for the vhosts that have the most"}
 	starved := problemKind{advice: "check the destinations of other shovels, or raise --memory"}
 	refused := problemKind{advice: RefusedAdvice}

@@ -198,7 +198,7 @@ func (r *Runner) start(p fsm.ParameterInfo, m *Managed, watch broker.ParameterWa
 		status.DestinationURI = definition.Destination.URIs[0].String()
 	}
 	if stopCause != "" {
-		invalid = errors.New("stopped: " + stopCause + "; " + setAgain(p.Component))
+		invalid = errors.New("stopped: " + stopCause + "; " + SetAgain(p.Component))
 	}
 	if r.config.Disabled {
 		invalid = errors.New("stopped: the leader runs with --no-links")

@@ -131,7 +131,7 @@ func (s *shovel) attempt() error {
 		return fmt.Errorf("destination: %w", err)
 	}
 	out := &outlet{current: first, reopen: s.reopenDestination, retries: s.reconnectDelay() > 0, bodies: s.bodies,
-		status: s.status, limit: maxBatch}
+		status: s.status, setter: newSetterCheck(s.watch, &s.parameter), limit: maxBatch}
 	defer out.disconnect(s.lifetime, nil)
 	if to, ok := out.current.(*localDestination); ok && s.stream.copies() {
 		cursor, err := to.copied(s.running)

@@ -11,7 +11,10 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-func setAgain(component string) string { return "delete the " + component + " or set it again" }
+// SetAgain is the remedy for a shovel or an upstream that has lost access.
+func SetAgain(component string) string {
+	return "delete the " + component + " or set it again as a user who has access"
+}
 
 // assess returns Status.Revocation and Status.StopCause. definition may be nil.
 func assess(watch broker.ParameterWatch, p *fsm.ShovelInfo, definition *spec.Spec) (revocation, stopCause string) {
@@ -20,6 +23,36 @@ func assess(watch broker.ParameterWatch, p *fsm.ShovelInfo, definition *spec.Spe
 		stopCause = cmp.Or(stopCause, revocation)
 	}
 	return revocation, stopCause
+}
+
+// setterCheck tells a running shovel that it must stop for a revocation. The Runner stops it only a
+// moment later, so it could otherwise forward messages that were published after the change.
+type setterCheck struct {
+	watch     broker.ParameterWatch
+	parameter *fsm.ParameterInfo
+	access    uint64 // ParameterWatch.AccessChanges at the last check
+	lost      bool
+}
+
+func newSetterCheck(watch broker.ParameterWatch, p *fsm.ParameterInfo) *setterCheck {
+	c := &setterCheck{watch: watch, parameter: p}
+	c.check()
+	return c
+}
+
+func (c *setterCheck) check() {
+	c.access = c.watch.AccessChanges()
+	p, current := c.watch.Shovel(c.parameter)
+	c.lost = c.watch.StopsRevoked() && (!current || c.watch.Revocation(&p) != "")
+}
+
+// revoked is cheap unless users or permissions have changed. A definition that was replaced or
+// deleted since then counts as revoked, because its setter is no longer known.
+func (c *setterCheck) revoked() bool {
+	if c.lost || c.access != c.watch.AccessChanges() {
+		c.check()
+	}
+	return c.lost
 }
 
 // brokenTie returns why a shovel must no longer use one of its URIs, or "".
@@ -71,7 +104,7 @@ func (s *shovel) checkTie(u spec.URI) error {
 		return fmt.Errorf("the %s was changed or deleted", s.parameter.Component)
 	}
 	if cause := brokenTie(&p, u); cause != "" {
-		return errors.New(cause + "; " + setAgain(p.Component))
+		return errors.New(cause + "; " + SetAgain(p.Component))
 	}
 	return nil
 }

@@ -3,8 +3,6 @@ package federation_test
 import (
 	"strings"
 	"testing"
-
-	"github.com/warrenmq/warren/broker/server"
 )
 
 func TestWhoMaySetAnUpstream(t *testing.T) {
@@ -50,7 +48,7 @@ func TestWhoMaySetAnUpstream(t *testing.T) {
 
 func TestLostAccessStopsLinks(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		s := w.site("down", func(c *server.Config) { c.Broker.StopRevokedShovels = true })
+		s := w.site("down")
 		up := s.withVhost("other")
 		s.api.PutUser("ann", "policymaker")
 		s.api.Permit("v", "ann", ".*", ".*", ".*")
@@ -77,6 +75,30 @@ func TestLostAccessStopsLinks(t *testing.T) {
 		if export := s.api.Must("GET", "/api/definitions", "").Body; strings.Contains(export, "amqp:///other") {
 			t.Errorf("importing this would restore the access: %s", export)
 		}
+		s.setUpstream("u", up)
+		s.awaitLinks(`"status":"running"`)
+	})
+}
+
+func TestPolicyStartsNoLinkOfADeletedSetter(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		s := w.site("down")
+		up := s.withVhost("other")
+		addAnn := func() {
+			s.api.PutUser("ann", "policymaker")
+			s.api.Permit("v", "ann", ".*", ".*", ".*")
+			s.api.Permit("other", "ann", ".*", ".*", ".*")
+		}
+		addAnn()
+		s.api.As("ann").Must("PUT", s.upstreamPath("u"), `{"value": {"uri": "amqp:///other"}}`)
+		s.api.Must("DELETE", "/api/users/ann", "")
+		addAnn()
+		s.subscribe("#")
+		s.setPolicy("", "u")
+		s.awaitLinks("who set it, was deleted")
+		s.Await("a problem with the remedy", func() bool {
+			return strings.Contains(s.api.Must("GET", "/v1/problems", "").Body, "set it again as a user who has access")
+		})
 		s.setUpstream("u", up)
 		s.awaitLinks(`"status":"running"`)
 	})

@@ -99,7 +99,7 @@ func TestStoppedShovelIsNotExported(t *testing.T) {
 		{"users/ann", "amqp:///b", false, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newTenants(t, func(config *server.Config) { config.Broker.StopRevokedShovels = c.stop })
+			s := newTenants(t, func(config *server.Config) { config.Broker.KeepRevokedShovels = !c.stop })
 			s.api.As("ann").Must("PUT", parameterPath, definition(c.from, "amqp://", inToOut))
 			s.api.Must("DELETE", "/api/"+c.deleted, "")
 			s.api.Must("PUT", "/api/vhosts/b", "")
@@ -121,7 +121,7 @@ func TestStoppedShovelIsNotExported(t *testing.T) {
 
 func TestRestartOfAStoppedShovelFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newTenants(t, func(c *server.Config) { c.Broker.StopRevokedShovels = true })
+		s := newTenants(t)
 		s.api.PutUser("bob", "policymaker")
 		s.api.Permit("%2F", "bob", "", "", "")
 		s.api.Must("DELETE", "/api/permissions/b/ann", "")
@@ -150,10 +150,10 @@ func TestDeletingAVhostNamesTheShovelsThatUsedIt(t *testing.T) {
 	})
 }
 
-func TestShovelOutlivesTheAccessOfItsSetter(t *testing.T) {
+func TestShovelFollowsTheAccessOfItsSetter(t *testing.T) {
 	for _, stop := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newTenants(t, func(c *server.Config) { c.Broker.StopRevokedShovels = stop })
+			s := newTenants(t, func(c *server.Config) { c.Broker.KeepRevokedShovels = !stop })
 			want, named := status{State: "running"}, `shovel \"s\" in vhost \"/\" keeps running`
 			if stop {
 				want, named = status{State: "terminated", Reason: `user "ann"`}, `shovel \"s\" in vhost \"/\" is stopped`

@@ -19,7 +19,7 @@ type Access struct {
 	AnonymousDefault    string `env:"WARREN_ANONYMOUS_DEFAULT" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Value to use if --anonymous and --auth-http-user-url are unset. A systemd unit sets this to choose a default that the settings file can still override."`
 	StatusAccess        string `env:"WARREN_STATUS_ACCESS" values:"open,login,metrics-port" default:"open" group:"Clients" help:"Who may read metrics, the status page and the cluster's state: open (anyone), login (users with the monitoring tag) or metrics-port (as login, but anyone may use --metrics-addr). Health checks are always open."`
 	EventAccess         string `env:"WARREN_EVENT_ACCESS" values:"monitoring,permitted" default:"monitoring" group:"Clients" help:"Who may bind to amq.rabbitmq.event, whose events concern all vhosts: monitoring (users with the read permission and the monitoring tag) or permitted (the read permission suffices, as in RabbitMQ)."`
-	RevokedShovels      string `env:"WARREN_REVOKED_SHOVELS" values:"warn,stop" default:"warn" group:"Clients" help:"What happens to a shovel when the user who set it is deleted or loses the access that it needs: warn (it keeps running and is reported) or stop. The leader's setting applies."`
+	RevokedShovels      string `env:"WARREN_REVOKED_SHOVELS" values:"stop,warn" default:"stop" group:"Clients" help:"What happens to a shovel or a federation link when the stored user who set it is deleted or loses the access that it needs: stop (its messages wait in the source) or warn (it keeps running and is reported). The leader's setting applies."`
 	NoLinks             bool   `env:"WARREN_NO_LINKS" group:"Clients" help:"Run no shovels or federation links on this node. Use it for a temporary copy of a data directory, which must not take messages from other brokers."`
 
 	RefuseLogins []string `env:"WARREN_REFUSE_LOGINS" sep:"," placeholder:"KIND" group:"Clients" help:"Comma-separated kinds of login to refuse. password (including tokens) and certificate apply to AMQP, the stream protocol and the native protocol, and anonymous to AMQP 1.0's mechanism ANONYMOUS. For MQTT, use mqtt-password, mqtt-certificate and mqtt-anonymous, and for STOMP the same with the prefix stomp-. guest-password is the password guest over HTTP and the native protocol. Use the same value on every node."`
@@ -45,7 +45,7 @@ func (s *Serve) checkAccess(c *check) {
 	}
 	c.oneOf("status-access", s.StatusAccess, "open", "login", "metrics-port")
 	c.oneOf("event-access", s.EventAccess, "monitoring", "permitted")
-	c.oneOf("revoked-shovels", cmp.Or(s.RevokedShovels, "warn"), "warn", "stop")
+	c.oneOf("revoked-shovels", cmp.Or(s.RevokedShovels, "stop"), "stop", "warn")
 	if s.DefaultPasswordFile == "" || s.filePassword != "" { // a pipe can be read only once
 		return
 	}
@@ -82,7 +82,7 @@ func (s *Serve) applyAccess(config *server.Config) {
 	config.Broker.RefusedLogins = s.RefuseLogins
 	config.Broker.StatusLogin = s.StatusAccess == "login" || s.StatusAccess == "metrics-port"
 	config.Broker.EventsWithoutTag = s.EventAccess == "permitted"
-	config.Broker.StopRevokedShovels = s.RevokedShovels == "stop"
+	config.Broker.KeepRevokedShovels = s.RevokedShovels == "warn"
 	config.NoLinks = s.NoLinks
 	if s.filePassword != "" {
 		config.Broker.DefaultPassword = s.filePassword

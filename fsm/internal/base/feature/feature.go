@@ -256,4 +256,7 @@ const (
 	// Logouts is the level from which a logout ends a session of the console on every node, and the
 	// session of a user whose password Warren checks does not contain that password.
 	Logouts = 29
+	// TokenSetters is the level from which a shovel is also tied to a stored user who has set it with
+	// the tag of a token.
+	TokenSetters = 29
 )

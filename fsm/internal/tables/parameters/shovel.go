@@ -38,7 +38,7 @@ func (t *Table) PutShovel(c *command.PutShovel, component string) command.Result
 	}
 	r := t.records[Key{c.Vhost, component, c.Name}]
 	r.SetterKind, r.Setter = strings.Clone(c.SetterKind), strings.Clone(c.Setter)
-	if c.SetterKind == SetByUser {
+	if c.SetterKind == SetByUser || c.SetterNumber != 0 && t.env.Level() >= feature.TokenSetters {
 		r.Ties = slices.Concat(r.Ties, []Tie{{Role: Setter, Name: r.Setter}})
 		if u, ok := t.env.User(c.Setter); c.SetterNumber != 0 && (!ok || u.Number != c.SetterNumber) {
 			r, _ = r.Break(Users, c.Setter, Intact)
