@@ -1,9 +1,9 @@
 # Three nodes on one host, to try a cluster. See docs/operate/containers.md.
-#   docker compose -f deploy/docker/compose.yaml up --build --wait
-#   docker compose -f deploy/docker/compose.yaml exec n1 /warren cluster status
+#   ./create-secrets
+#   docker compose up --build --wait
+#   docker compose exec n1 /warren cluster status
 # Clients on the host use AMQP on ports 5672-5674 and HTTP on 15672-15674 of 127.0.0.1.
-# They log in as warren. Set WARREN_DEFAULT_PASSWORD to replace its password, change-me.
-# The nodes trust their network; see docs/secure/security.md to add TLS.
+# They log in as warren, with the password in the file .env.
 x-node: &node
   image: warren
   pull_policy: never # n1 builds the image for all three
@@ -12,6 +12,7 @@ x-node: &node
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
+  secrets: [cluster]
   # Readiness, so that "up --wait" returns when the cluster serves clients. Compose does not restart
   # an unhealthy container.
   healthcheck:
@@ -25,12 +26,14 @@ x-environment: &environment
   WARREN_BOOTSTRAP_EXPECT: "3"
   WARREN_JOIN: n1,n2,n3
   WARREN_BIND: 0.0.0.0
+  WARREN_CLUSTER_SECRET_FILE: /run/secrets/cluster
+  WARREN_CLUSTER_TLS: ${WARREN_CLUSTER_TLS:-require}
   WARREN_DEFAULT_USER: warren
-  WARREN_DEFAULT_PASSWORD: ${WARREN_DEFAULT_PASSWORD:-change-me}
+  WARREN_DEFAULT_PASSWORD: &password ${WARREN_DEFAULT_PASSWORD:?run ./create-secrets beside compose.yaml}
   WARREN_ANONYMOUS: none
   # The login of the command line inside the containers.
   WARREN_USER: warren
-  WARREN_PASSWORD: ${WARREN_DEFAULT_PASSWORD:-change-me}
+  WARREN_PASSWORD: *password
   WARREN_LOG_FORMAT: json
 
 services:
@@ -70,6 +73,10 @@ services:
       <<: *environment
       WARREN_NODE_ID: n3
       WARREN_ADVERTISE: n3
+
+secrets:
+  cluster:
+    file: secrets/cluster
 
 volumes:
   n1:

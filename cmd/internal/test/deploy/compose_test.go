@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -25,21 +26,66 @@ type composeService struct {
 	}
 }
 
-// compose returns a Docker Compose command that has only the given variables.
-func compose(env []string, args ...string) *exec.Cmd {
-	cmd := exec.Command("docker-compose", append([]string{"-f", repository + "/deploy/docker/compose.yaml"}, args...)...)
-	cmd.Env = append(env, "HOME="+scratch, "DOCKER_HOST=unix://"+engineSocket)
+const composePassword = `p$ss "w0rd" #1`
+
+// composeDirectory returns a copy of deploy/docker in which create-secrets has run.
+var composeDirectory = sync.OnceValues(func() (string, error) {
+	dir := filepath.Join(scratch, "deploy", "docker")
+	if err := os.CopyFS(dir, os.DirFS(repository+"/deploy/docker")); err != nil {
+		return "", err
+	}
+	_, err := output(exec.Command(dir + "/create-secrets"))
+	return dir, err
+})
+
+// compose returns a Docker Compose command in composeDirectory that has only the given variables.
+func compose(t *testing.T, env []string, args ...string) *exec.Cmd {
+	dir, err := composeDirectory()
+	check(t, err)
+	cmd := exec.Command("docker-compose", append([]string{"-f", "compose.yaml"}, args...)...)
+	cmd.Dir, cmd.Env = dir, append(env, "HOME="+scratch, "DOCKER_HOST=unix://"+engineSocket)
 	return cmd
 }
 
 // composeServices returns the services as Compose resolves them with the given variables.
 func composeServices(t *testing.T, env ...string) map[string]composeService {
 	t.Helper()
-	out, err := output(compose(env, "config", "--format", "json"))
+	out, err := output(compose(t, env, "config", "--format", "json"))
 	check(t, err)
 	var project struct{ Services map[string]composeService }
 	check(t, json.Unmarshal([]byte(out), &project))
 	return project.Services
+}
+
+func TestComposeHasNoBuiltInSecrets(t *testing.T) {
+	dir := t.TempDir()
+	check(t, os.CopyFS(dir, os.DirFS(repository+"/deploy/docker")))
+	config := func() (string, error) {
+		cmd := compose(t, nil, "config")
+		cmd.Dir = dir
+		return output(cmd)
+	}
+	_, err := config()
+	wantError(t, err, "./create-secrets")
+
+	check(t, os.WriteFile(dir+"/.env", []byte("N1_AMQP_PORT=6000"), 0o644))
+	run(t, dir+"/create-secrets")
+	created := run(t, "cat", dir+"/.env", dir+"/secrets/cluster")
+	run(t, dir+"/create-secrets")
+	if again := run(t, "cat", dir+"/.env", dir+"/secrets/cluster"); again != created {
+		t.Errorf("a second run changed %q to %q", created, again)
+	}
+	if modes := run(t, "stat", "--format=%a", dir+"/.env", dir+"/secrets"); modes != "600\n700\n" {
+		t.Errorf("other users can read the secrets: the modes are %q", modes)
+	}
+	out, err := config()
+	check(t, err)
+	if other := composeServices(t)["n1"].Environment["WARREN_DEFAULT_PASSWORD"]; len(other) < 32 || strings.Contains(out, other) {
+		t.Errorf("the password %q is short, or the same in two directories", other)
+	}
+	if !strings.Contains(out, `published: "6000"`) {
+		t.Errorf("an earlier variable in .env has no effect: %s", out)
+	}
 }
 
 func TestComposeBuildsOneImage(t *testing.T) {
@@ -50,7 +96,7 @@ func TestComposeBuildsOneImage(t *testing.T) {
 		}
 		if s.Build != nil {
 			builds++
-			_, err := os.Stat(filepath.Join(s.Build.Context, s.Build.Dockerfile))
+			_, err := os.Stat(filepath.Join(repository, strings.TrimPrefix(s.Build.Context, scratch), s.Build.Dockerfile))
 			check(t, err)
 		}
 	}
@@ -79,8 +125,8 @@ func TestComposePublishesPorts(t *testing.T) {
 }
 
 func TestComposeSTOMPSwitchCombinesWithMQTT(t *testing.T) {
-	out, err := output(compose([]string{"N3_STOMP_PORT=2000", "WARREN_WEBSOCKET_ORIGINS=http://a"},
-		"-f", repository+"/deploy/docker/mqtt.yaml", "-f", repository+"/deploy/docker/stomp.yaml", "config", "--format", "json"))
+	out, err := output(compose(t, []string{"N3_STOMP_PORT=2000", "WARREN_WEBSOCKET_ORIGINS=http://a"},
+		"-f", "mqtt.yaml", "-f", "stomp.yaml", "config", "--format", "json"))
 	check(t, err)
 	var project struct{ Services map[string]composeService }
 	check(t, json.Unmarshal([]byte(out), &project))
@@ -94,8 +140,8 @@ func TestComposeSTOMPSwitchCombinesWithMQTT(t *testing.T) {
 }
 
 func TestComposeStreamSwitchAdvertisesThePublishedPorts(t *testing.T) {
-	out, err := output(compose([]string{"N3_STREAM_PORT=2000", "STREAM_HOST=mq"},
-		"-f", repository+"/deploy/docker/stream.yaml", "config", "--format", "json"))
+	out, err := output(compose(t, []string{"N3_STREAM_PORT=2000", "STREAM_HOST=mq"},
+		"-f", "stream.yaml", "config", "--format", "json"))
 	check(t, err)
 	var project struct{ Services map[string]composeService }
 	check(t, json.Unmarshal([]byte(out), &project))
@@ -108,7 +154,7 @@ func TestComposeStreamSwitchAdvertisesThePublishedPorts(t *testing.T) {
 }
 
 func TestComposeMQTTSwitch(t *testing.T) {
-	out, err := output(compose([]string{"N3_MQTT_PORT=2000"}, "-f", repository+"/deploy/docker/mqtt.yaml", "config", "--format", "json"))
+	out, err := output(compose(t, []string{"N3_MQTT_PORT=2000"}, "-f", "mqtt.yaml", "config", "--format", "json"))
 	check(t, err)
 	var project struct{ Services map[string]composeService }
 	check(t, json.Unmarshal([]byte(out), &project))
@@ -119,8 +165,6 @@ func TestComposeMQTTSwitch(t *testing.T) {
 		}
 	}
 }
-
-const composePassword = `p$ss "w0rd" #1`
 
 // composeNode is a service of the compose file, with its published ports.
 type composeNode struct{ name, amqp, http string }
@@ -153,7 +197,7 @@ func (n composeNode) expectExit(t *testing.T, status string) {
 // runCompose runs a command on the compose file, to which it adds only the containers' cgroup.
 func runCompose(t *testing.T, args ...string) string {
 	t.Helper()
-	cmd := compose([]string{"WARREN_DEFAULT_PASSWORD=" + composePassword}, append([]string{"-f", "-"}, args...)...)
+	cmd := compose(t, []string{"WARREN_DEFAULT_PASSWORD=" + composePassword}, append([]string{"-f", "-"}, args...)...)
 	cmd.Stdin = strings.NewReader(fmt.Sprintf("services: {n1: &all {cgroup_parent: %s}, n2: *all, n3: *all}", engineCgroup(scratch)))
 	out, err := output(cmd)
 	check(t, err)
