@@ -9,12 +9,12 @@ rule_files:
 scrape_configs:
   - job_name: warren
     static_configs:
-      # List every node's --http-addr, not a load balancer. Add an entry for each further cluster.
-      - targets: [n1:15672, n2:15672, n3:15672]
+      # List every node's --metrics-addr, not a load balancer. Add an entry for each further cluster.
+      - targets: [n1:15692, n2:15692, n3:15692]
         labels:
           warren_cluster: production
 
-    # With --status-access login, a user with the monitoring tag:
+    # To scrape --http-addr instead, or with --status-access login, a user with the monitoring tag:
     # basic_auth:
     #   username: prometheus
     #   password_file: /etc/prometheus/warren-password

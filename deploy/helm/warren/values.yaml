@@ -17,7 +17,8 @@ nameOverride: ""
 fullnameOverride: ""
 clusterDomain: cluster.local
 
-# The administrator. Without a password or a Secret, the chart generates a password.
+# The administrator. Without a password or a Secret, the chart generates a password. The cluster
+# never returns to a password that it has replaced.
 auth:
   username: warren
   password: ""
@@ -112,14 +113,14 @@ service:
 # Only this release's pods may reach the Raft and gossip ports.
 networkPolicy:
   enabled: true
-  # NetworkPolicy peers that may reach the client ports, including metrics. Empty allows everyone.
+  # NetworkPolicy peers that may reach the client ports and the metrics port. Empty allows everyone.
   clientsFrom: []
 
 podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
 
-# Needs the Prometheus Operator.
+# Scrapes port 15692, which only the headless service has. Needs the Prometheus Operator.
 serviceMonitor:
   enabled: false
   interval: 30s

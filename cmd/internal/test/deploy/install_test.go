@@ -118,9 +118,9 @@ func TestNetworkPolicyClosesNodePorts(t *testing.T) {
 	}
 	check(t, request(http.MethodGet, "/apis/networking.k8s.io/v1/namespaces/policy/networkpolicies/warren", nil, &policy))
 	const want = "[{[{{map[app.kubernetes.io/component:node app.kubernetes.io/instance:warren " +
-		"app.kubernetes.io/name:warren]}}] []} {[] [{5672} {15672} {5670}]}]"
+		"app.kubernetes.io/name:warren]}}] []} {[] [{5672} {15672} {5670} {15692}]}]"
 	if got := fmt.Sprint(policy.Spec.Ingress); got != want {
-		t.Errorf("the rules are %s, want all ports for the nodes and only client ports for others", got)
+		t.Errorf("the rules are %s, want all ports for the nodes and only the ports for clients and metrics for others", got)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/warrenmq/warren/cmd/internal/remote/archive"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 )
 
 // defaultApplication connects to the release "warren" with what the chart has generated.
@@ -37,6 +39,11 @@ func TestDefaultClusterSurvivesNewAddresses(t *testing.T) {
 		if m.ClusterTLS != "require" {
 			t.Errorf("TLS between nodes is %q", m.ClusterTLS)
 		}
+	}
+
+	for _, address := range r.endpoints("warren-headless", 15692)[:3] {
+		_, _, err := proctest.Request(apiClient, http.MethodGet, "http://"+address+"/metrics", "")
+		check(t, err)
 	}
 
 	t.Log("a drain may evict one pod, but not a second")
@@ -66,6 +73,31 @@ func TestDefaultClusterSurvivesNewAddresses(t *testing.T) {
 	if id := expectMembers(t, upgraded[2], 3).ClusterID; id != status.ClusterID {
 		t.Errorf("cluster %s became %s", status.ClusterID, id)
 	}
+	app.expectNothingLost(r.endpoints("warren", 5672)[0])
+}
+
+func TestPlainTextClusterAdoptsTLS(t *testing.T) {
+	t.Parallel()
+	r := newRelease(t, "warren", "passes")
+	mode := func(value string) []string {
+		return []string{"--set", "tls.enabled=false,preStopSeconds=0,readinessProbe.periodSeconds=1,readinessProbe.failureThreshold=15,settings.cluster-tls=" + value}
+	}
+	r.helm(mode("off")...)
+	r.rollOut()
+	app := defaultApplication(r)
+	app.tls = nil
+	app.publish(r.endpoints("warren", 5672))
+	for _, next := range []string{"accept", "prefer", "require"} {
+		if next != "require" {
+			wantError(t, r.tryHelm(mode("require")...), "--set settings.cluster-tls="+next)
+		}
+		r.helm(mode(next)...)
+		if _, leastReady := r.rollOut(); leastReady < 2 {
+			t.Errorf("only %d pods were ready during the pass %s", leastReady, next)
+		}
+		app.publish(r.endpoints("warren", 5672))
+	}
+	wantError(t, r.tryHelm(mode("off")...), "--set settings.cluster-tls=prefer")
 	app.expectNothingLost(r.endpoints("warren", 5672)[0])
 }
 

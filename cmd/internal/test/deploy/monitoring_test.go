@@ -11,6 +11,28 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
+func TestMetricsPortIsScrapedButNotPublished(t *testing.T) {
+	out, err := template(append(quick, "--set=serviceMonitor.enabled=true,service.type=LoadBalancer")...)
+	check(t, err)
+	for _, c := range []struct {
+		object, text string
+		want         bool
+	}{
+		{`StatefulSet metadata: name: "warren"`, `WARREN_METRICS_ADDR value: ":15692"`, true},
+		{`StatefulSet metadata: name: "warren"`, "metrics, containerPort: 15692", true},
+		{`Service metadata: name: "warren-headless"`, "metrics, port: 15692", true},
+		{`ServiceMonitor metadata: name: "warren"`, "port: metrics", true},
+		{`NetworkPolicy metadata: name: "warren"`, "port: 15692", true},
+		{`Service metadata: name: "warren"`, "metrics", false},
+	} {
+		_, object, found := strings.Cut(strings.Join(strings.Fields(out), " "), "kind: "+c.object)
+		object, _, _ = strings.Cut(object, " --- ")
+		if !found || strings.Contains(object, c.text) != c.want {
+			t.Errorf("in %s, the presence of %q is not %v: %s", c.object, c.text, c.want, object)
+		}
+	}
+}
+
 func TestChartInstallsTheAlertsAndTheDashboard(t *testing.T) {
 	render := func(file, values string) (string, error) {
 		return template(append(valuesFile(t, values), append(quick, "--namespace", "shop", "--show-only", "templates/"+file)...)...)

@@ -157,7 +157,7 @@ streams: 5551
 {{- define "warren.settings" -}}
 {{- $ownedBy := dict "bootstrap-expect" "replicaCount" "join" "replicaCount" "data-dir" "persistence"
   "default-user" "auth" "default-password" "auth" "default-password-file" "auth" "load-definitions" "definitions"
-  "client-tls" "tls" "tls-cert" "tls" "tls-key" "tls" "tls-dir" "clusterTLS"
+  "client-tls" "tls" "tls-cert" "tls" "tls-key" "tls" "tls-dir" "clusterTLS" "cluster-secret-file" "clusterTLS"
   "mqtt-addr" "mqtt.enabled" "mqtts-addr" "mqtt.enabled" "stomp-addr" "stomp.enabled" "stomps-addr" "stomp.enabled"
   "stream-addr" "stream.enabled" "streams-addr" "stream.enabled" }}
 {{- $settings := dict "anonymous" "none" "bind" "0.0.0.0" "cluster-tls" "require" "log-format" "json" "memory" (include "warren.memory" .) }}
@@ -188,6 +188,10 @@ streams: 5551
 {{- range $port, $number := include "warren.optionalPorts" . | fromYaml }}
 {{- $_ := set $settings (printf "%s-addr" $port) (printf ":%v" $number) }}
 {{- end }}
+{{- if or (contains "WARREN_METRICS_ADDR" $extraEnv) (contains ":15692" (get $settings "listen")) }}
+{{- fail "the chart serves metrics on port 15692; remove WARREN_METRICS_ADDR from extraEnv, and that port from settings.listen" }}
+{{- end }}
+{{- $_ := set $settings "metrics-addr" ":15692" }}
 {{- $_ := set $settings "default-user" (include "warren.username" .) }}
 {{- $_ := set $settings "user" (include "warren.username" .) }}
 {{- if (.Values.ldap).existingSecret }}

@@ -75,6 +75,46 @@ auto
 {{- dig "data" "WARREN_BOOTSTRAP_EXPECT" "0" $installed }}
 {{- end }}
 
+{{/* Prints the value of --cluster-tls in a list of variables. */}}
+{{- define "warren.clusterTLSOf" -}}
+{{- $mode := "" }}
+{{- range . }}{{ if eq .name "WARREN_CLUSTER_TLS" }}{{ $mode = .value | default "" }}{{ end }}{{ end }}
+{{- trim $mode | lower | default "require" }}
+{{- end }}
+
+{{/* The value of --cluster-tls after this upgrade. */}}
+{{- define "warren.clusterTLS" -}}
+{{ include "warren.clusterTLSOf" (concat (include "warren.settings" . | fromYamlArray) (.Values.extraEnv | default list)) }}
+{{- end }}
+
+{{/* Fails if a new pod could not talk to a pod that is ready, because their modes are too far apart. */}}
+{{- define "warren.validateClusterTLS" -}}
+{{- $modes := list "off" "accept" "prefer" "require" }}
+{{- $passOf := dict "off" 0 "accept" 1 "prefer" 2 "require" 3 }}
+{{- $wanted := include "warren.clusterTLS" . }}
+{{- if not (hasKey $passOf $wanted) }}
+{{- fail (printf "settings.cluster-tls must be one of %s" (join ", " $modes)) }}
+{{- end }}
+{{- $installed := include "warren.installedReplicas" . | int }}
+{{- if and (gt (max $installed .Values.replicaCount) 1) (not .Values.stopped) }}
+{{- range until $installed }}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" (include "warren.fullname" $) .) }}
+{{- $ready := false }}
+{{- range dig "status" "containerStatuses" list $pod }}{{ if eq .name "warren" }}{{ $ready = .ready }}{{ end }}{{ end }}
+{{- range dig "spec" "containers" list $pod }}
+{{- if and $ready (eq .name "warren") }}
+{{- $mode := include "warren.clusterTLSOf" .env }}
+{{- $distance := sub (get $passOf $wanted) (get $passOf $mode) }}
+{{- if or (gt $distance 1) (lt $distance -1) }}
+{{- $next := index $modes (add (get $passOf $mode) (gt $distance 0 | ternary 1 -1)) }}
+{{- fail (printf "%s runs with cluster-tls %s, and could not talk to a pod with %s; first upgrade with --set settings.cluster-tls=%s, and wait until all pods are replaced" $pod.metadata.name $mode $wanted $next) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* Fails on combinations of values that the schema cannot explain. */}}
 {{- define "warren.validate" -}}
 {{- $password := include "warren.password" . }}
@@ -107,6 +147,7 @@ auto
 {{- fail (printf "podLabels must not set %s, which selects the pods" $label) }}
 {{- end }}
 {{- end }}
+{{- include "warren.validateClusterTLS" . }}
 {{- $before := include "warren.installedReplicas" . | int }}
 {{- $after := int .Values.replicaCount }}
 {{- if and (le (mul $after 2) $before) (not .Values.allowMajorityLoss) }}

@@ -16,6 +16,7 @@ spec:
         {{- range include "warren.clientPorts" . | fromYaml }}
         - {port: {{ . }}, protocol: TCP}
         {{- end }}
+        - {port: 15692, protocol: TCP}  # metrics
       {{- with .Values.networkPolicy.clientsFrom }}
       from: {{- toYaml . | nindent 8 }}
         - podSelector:

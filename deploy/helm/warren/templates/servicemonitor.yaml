@@ -11,7 +11,7 @@ spec:
       {{- include "warren.releaseLabels" . | nindent 6 }}
       app.kubernetes.io/component: headless
   endpoints:
-    - port: http
+    - port: metrics
       path: /metrics
       interval: {{ quote .Values.serviceMonitor.interval }}
       relabelings:

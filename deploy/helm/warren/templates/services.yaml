@@ -34,6 +34,7 @@ spec:
     {{- range $port, $number := include "warren.clientPorts" . | fromYaml }}
     - {name: {{ $port }}, port: {{ $number }}, targetPort: {{ $port }}}
     {{- end }}
+    - {name: metrics, port: 15692, targetPort: metrics}
     - {name: raft, port: 5680, targetPort: raft}
     - {name: gossip, port: 5690, targetPort: gossip}
     - {name: gossip-udp, port: 5690, targetPort: gossip-udp, protocol: UDP}

@@ -96,6 +96,7 @@ spec:
             {{- range $port, $number := include "warren.clientPorts" . | fromYaml }}
             - {name: {{ $port }}, containerPort: {{ $number }}}
             {{- end }}
+            - {name: metrics, containerPort: 15692}
             - {name: raft, containerPort: 5680}
             - {name: gossip, containerPort: 5690}
             - {name: gossip-udp, containerPort: 5690, protocol: UDP}
