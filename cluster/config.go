@@ -57,6 +57,9 @@ type Config struct {
 	// TrailingBytes is how much log the node keeps behind its newest snapshot; default SnapshotBytes.
 	// It keeps less on a filling disk, and ignores the setting with a bolt log.
 	TrailingBytes int64
+	// LogAge is the age at which the node drops log entries, after taking the snapshots that cover them.
+	// The default is a day, or no limit if TrailingBytes is set.
+	LogAge time.Duration
 	// SnapshotAge is the age after which a snapshot is taken if the log has grown; default 1 h.
 	SnapshotAge time.Duration
 	// SnapshotRate limits the combined rate of snapshot transfers to followers, in bytes per
@@ -229,7 +232,7 @@ func (c Config) withDefaults() (Config, error) {
 		c.SnapshotBytes = DefaultSnapshotBytes
 	}
 	if c.TrailingBytes <= 0 {
-		c.TrailingBytes = c.SnapshotBytes
+		c.TrailingBytes, c.LogAge = c.SnapshotBytes, cmp.Or(c.LogAge, defaultLogAge)
 	}
 	if c.SnapshotAge <= 0 {
 		c.SnapshotAge = DefaultSnapshotAge

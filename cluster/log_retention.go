@@ -12,12 +12,25 @@ import (
 // reacted to a filling disk.
 const spareLogSnapshots = 4
 
-// watchLog follows the other voters' progress, and compacts the log when they have caught up or the
-// disk fills. It ends when the node closes.
+const (
+	defaultLogAge = 24 * time.Hour
+	// expiryChecks is how often per Config.LogAge a node looks for expired entries. The first check follows
+	// the start after a tenth of that interval.
+	expiryChecks = 144
+)
+
+// watchLog follows the other voters' progress, and compacts the log when they have caught up, the
+// disk fills or entries expire. It ends when the node closes.
 func (n *Node) watchLog() {
 	tick := time.NewTicker(snapshotTick)
 	defer tick.Stop()
+	expiryInterval := n.config.LogAge / expiryChecks
+	expireAt := time.Now().Add(expiryInterval / 10)
 	for {
+		if time.Now().After(expireAt) {
+			expireAt = time.Now().Add(expiryInterval)
+			n.snapshots.owe(n.stores.ExpireLog(n.machine.applied.Load()))
+		}
 		n.spare.Store(new(n.spareLogSpace()))
 		others := slices.DeleteFunc(n.Voters(), func(v string) bool { return v == n.server })
 		for _, server := range n.stores.TrackVoters(others) {

@@ -221,6 +221,7 @@ func (n *Node) storageOptions() storage.Options {
 		LogStore:       c.LogStore,
 		SegmentBytes:   c.SegmentBytes,
 		TrailingBytes:  c.TrailingBytes,
+		LogAge:         c.LogAge,
 		SnapshotBytes:  c.SnapshotBytes,
 		SpareSpace:     n.spareLogSpace,
 		DiskTimeout:    c.DiskTimeout,

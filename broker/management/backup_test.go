@@ -40,16 +40,23 @@ func (w *world) beginBackup(from *nodetest.Node) io.ReadCloser {
 
 func (w *world) beginDownload(from *nodetest.Node, user, path string) io.ReadCloser {
 	w.t.Helper()
-	dial := w.Dialer("192.0.2.3")
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
-		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }}}
-	response, err := client.Get("http://" + user + ":" + webtest.Password + "@" + from.HTTPAddr() + path)
-	w.check(err)
+	response := w.get(from, user, path)
 	w.t.Cleanup(func() { response.Body.Close() })
 	if response.StatusCode != http.StatusOK {
 		w.t.Fatalf("%s: %s", path, response.Status)
 	}
 	return response.Body
+}
+
+// get returns a response whose body has not been read.
+func (w *world) get(from *nodetest.Node, user, path string) *http.Response {
+	w.t.Helper()
+	dial := w.Dialer("192.0.2.3")
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }}}
+	response, err := client.Get("http://" + user + ":" + webtest.Password + "@" + from.HTTPAddr() + path)
+	w.check(err)
+	return response
 }
 
 func readBackup(r io.Reader) (fsm.ExportSummary, error) {

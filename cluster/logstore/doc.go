@@ -45,6 +45,9 @@
 // To truncate a suffix, the store starts a new segment whose header gives an earlier end offset
 // for its predecessor.
 //
+// A segment also ends after Options.SegmentSpan. The free files are then deleted, and the next segment
+// is a new file, so that a log with little traffic keeps no stale data.
+//
 // # Detecting data loss
 //
 // Each group header records how far the log was synced when the group was written. A valid group

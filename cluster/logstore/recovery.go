@@ -95,6 +95,7 @@ func (s *Store) recover() error {
 		return err
 	}
 	s.reallocateTail()
+	s.recoverSpan()
 	return s.retireUnused(generations)
 }
 

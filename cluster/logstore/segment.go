@@ -10,6 +10,7 @@ import (
 	"path"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -77,6 +78,8 @@ type segment struct {
 	end     int64      // bytes in use, including the header
 	filled  int64      // bytes of the file ever written, including before it was reused; guarded by Store.writeMu
 	dropped int64      // offset up to which dropPages has freed the page cache; guarded by Store.writeMu
+
+	began time.Time // the time of the first append, or of the one before it; guarded by Store.writeMu
 
 	corrupt uint64 // see scan; 0 for none
 

@@ -48,6 +48,9 @@ type Options struct {
 	SegmentSize int64  // in bytes; an append that exceeds it gets a larger segment
 	CacheSize   int64  // bytes of recent entries kept in memory
 	Made        bool   // the log was opened before, so its absence is corruption
+	// SegmentSpan, if set, is the longest time between the appends to one segment, so that deleting old
+	// entries also removes their bytes from the disk.
+	SegmentSpan time.Duration
 	// SnapshotIndex is the index of the newest readable snapshot. Entries up to it may be missing
 	// from the log.
 	SnapshotIndex uint64
@@ -90,10 +93,11 @@ type Store struct {
 	dropped   error // corruption that Open found in entries covered by the snapshot
 	lastWrite LastWrite
 
-	writeMu chanMutex // serializes all modifications; guards buf, nextGen and free
-	buf     []byte
-	nextGen uint64
-	free    []string // paths of emptied segments available for reuse
+	writeMu  chanMutex // serializes all modifications; guards the fields below
+	buf      []byte
+	appended time.Time // of the newest append
+	nextGen  uint64
+	free     []string // paths of emptied segments available for reuse, oldest first
 
 	// syncMu is held while the last segment is synced. Once a holder of writeMu has called Sync, no
 	// other fsync starts until that holder writes again or unlocks.
@@ -265,6 +269,9 @@ func (s *Store) WriteLogs(logs []*raft.Log) error {
 	}
 	if size+segmentHeaderSize > maxSegment {
 		return fmt.Errorf("raft log: append of %d bytes exceeds the maximum of %d", size, int64(maxSegment))
+	}
+	if err := s.limitSpan(logs[0].AppendedAt, size); err != nil {
+		return err
 	}
 	tail := s.segments[len(s.segments)-1]
 	if tail.end+size > s.segmentLimit(tail) && len(tail.entries) > 0 {

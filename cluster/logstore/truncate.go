@@ -40,7 +40,7 @@ func (s *Store) deleteRange(min, max uint64) (more bool, err error) {
 	case min <= first:
 		more, err = s.deletePrefix(max + 1)
 	case max >= last:
-		err = s.deleteSuffix(min)
+		err = s.startAfter(min-1, 0)
 	default:
 		return false, fmt.Errorf("raft log: cannot delete entries %d to %d from the middle of the log (%d to %d)", min, max, first, last)
 	}
@@ -113,14 +113,14 @@ func (s *Store) deletePrefix(first uint64) (more bool, err error) {
 	return more, s.recycle(removed)
 }
 
-// deleteSuffix deletes the entries from index on, by starting a segment that follows entry index-1.
-func (s *Store) deleteSuffix(index uint64) error {
+// startAfter starts a segment that follows an entry, which deletes all later ones.
+func (s *Store) startAfter(index uint64, groupSize int64) error {
 	for _, seg := range s.segments {
-		if seg.holds(index - 1) {
-			return s.startSegment(seg, int(index-seg.base), 0, min(s.complete, index-1))
+		if seg.holds(index) {
+			return s.startSegment(seg, int(index+1-seg.base), groupSize, min(s.complete, index))
 		}
 	}
-	return fmt.Errorf("raft log: entry %d not found", index-1)
+	return fmt.Errorf("raft log: entry %d not found", index)
 }
 
 // startSegment starts a new last segment that follows the first n entries of prev and has space for
@@ -206,9 +206,9 @@ func (s *Store) trimCache(first, last uint64) {
 // entry.
 func (s *Store) create(h segmentHeader, size int64) (*segment, error) {
 	name := s.path(segmentName(h.generation))
-	if n := len(s.free); n > 0 {
-		old := s.free[n-1]
-		s.free = s.free[:n-1]
+	if len(s.free) > 0 {
+		old := s.free[0] // the oldest, so that no file keeps its stale data while others are reused
+		s.free = s.free[1:]
 		if err := s.opt.FS.Rename(old, name); err != nil {
 			return nil, err
 		}
@@ -240,7 +240,8 @@ func (s *Store) create(h segmentHeader, size int64) (*segment, error) {
 		return nil, err
 	}
 	return &segment{segmentHeader: h, seeded: h.seed(), file: shared.New(s.describe(), f), end: segmentHeaderSize,
-		filled: max(info.Size(), segmentHeaderSize), recycled: info.Size() > 0, unallocated: unallocated}, nil
+		filled: max(info.Size(), segmentHeaderSize), recycled: info.Size() > 0, unallocated: unallocated,
+		began: s.appended}, nil
 }
 
 // unallocatedDivisor shortens the segments on a full disk. Only whole segments are freed, and the
@@ -263,14 +264,14 @@ func (s *Store) OutOfSpace() bool {
 }
 
 // recycle closes segments that the durable mark no longer refers to, keeps up to maxFree of them
-// for reuse and removes the rest.
+// for reuse and removes the rest. It keeps none with old data.
 func (s *Store) recycle(removed []*segment) error {
 	for _, seg := range removed {
 		recyclable, err := seg.file.Retire()
 		if err != nil {
 			return err
 		}
-		if err := s.retire(seg.generation, recyclable); err != nil {
+		if err := s.retire(seg.generation, recyclable && !s.outlasted(seg)); err != nil {
 			return err
 		}
 	}

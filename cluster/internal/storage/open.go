@@ -30,6 +30,7 @@ type Options struct {
 	LogStore      string           // "segments" or "bolt"
 	SegmentBytes  int64            // size of a log segment
 	TrailingBytes int64            // size of the log that compaction keeps behind the newest snapshot
+	LogAge        time.Duration    // see Stores.ExpireLog; 0 for no limit
 	SnapshotBytes int64            // usual size of the log between two snapshots
 	DiskTimeout   time.Duration    // longest allowed disk operation; 0 selects the watchdog's default
 	Stable        raft.StableStore // optional replacement for the stable store on disk
@@ -200,7 +201,8 @@ func (s *Stores) openSegments(restored uint64) (raft.LogStore, error) {
 		return s.watchdog.Part(string(op)+" "+name, func() error { return call(size) })
 	})
 	store, err := logstore.Open(logstore.Options{FS: files, Dir: path.Join(s.opt.DataDir, "log"),
-		SegmentSize: s.opt.SegmentBytes, Made: s.mustExist(), SnapshotIndex: restored, NewestSnapshot: s.NewestSnapshot,
+		SegmentSize: s.opt.SegmentBytes, SegmentSpan: s.opt.LogAge / segmentsPerAge,
+		Made: s.mustExist(), SnapshotIndex: restored, NewestSnapshot: s.NewestSnapshot,
 		Watch: func(sync func() error) error { return s.watchdog.Do(OpSync, sync) }})
 	if err != nil {
 		return nil, fmt.Errorf("open the raft log: %w", err)

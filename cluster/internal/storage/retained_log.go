@@ -29,7 +29,8 @@ const fullTrailingDivisor = 32
 //     receive instead.
 //   - All entries after a snapshot that is leased for a follower.
 //
-// Beyond minTrailing and leaseMargin, the last three take only spare disk space.
+// Beyond minTrailing and leaseMargin, the last three take only spare disk space. The trailing bytes
+// and the entries that a voter lacks end when they expire; see Stores.ExpireLog.
 type retainedLog struct {
 	raft.LogStore
 	snapshots   *snapshotstore.Store
@@ -43,6 +44,7 @@ type retainedLog struct {
 	positions             voterPositions
 	newest                atomic.Pointer[raft.SnapshotMeta]
 	compactable           atomic.Uint64 // neither Raft nor a snapshot needs the entries before this index
+	expired               atomic.Uint64 // the entries before this index are too old
 	leased                atomic.Bool   // a lease keeps an old snapshot, which may lower compactable
 }
 
@@ -149,7 +151,7 @@ func (l *retainedLog) compact(first, end uint64) error {
 	if l.segments != nil {
 		last, _ := l.segments.LastIndex() // an install empties the log itself
 		if end = min(end, last); first < end {
-			end = l.firstRetained(first, end)
+			end = max(l.firstRetained(first, end), min(l.expired.Load(), end))
 		}
 	}
 	if first == 0 || end <= first {
