@@ -30,7 +30,7 @@ func (s *Server) lockDirectory() error {
 		return nil
 	}
 	dir := s.config.Cluster.DataDir
-	if err := s.config.Cluster.Files.MkdirAll(dir, 0o755); err != nil {
+	if err := s.config.Cluster.Files.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("create the data directory: %w; choose another --data-dir, or give this user write access", err)
 	}
 	lock, err := acquireLock(files, dir)

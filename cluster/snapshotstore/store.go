@@ -50,7 +50,7 @@ func New(files vfs.FS, dir string, retain int, logger hclog.Logger) (*Store, err
 	if logger == nil {
 		logger = hclog.NewNullLogger()
 	}
-	if err := files.MkdirAll(dir, 0o750); err != nil {
+	if err := files.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("snapshot store: %w", err)
 	}
 	if err := files.SyncDir(path.Dir(dir)); err != nil {

@@ -86,7 +86,7 @@ type Boot struct {
 // OpenIdentity loads or creates the identity in dir and increments its boot counter. isNew reports
 // whether it was created. isMember selects the peers whose boot records are always kept.
 func OpenIdentity(files vfs.FS, dir, nodeID string, isMember func(server string) bool) (id *Identity, isNew bool, err error) {
-	if err := files.MkdirAll(dir, 0o755); err != nil {
+	if err := files.MkdirAll(dir, 0o700); err != nil {
 		return nil, false, fmt.Errorf("create the data directory: %w; choose another --data-dir or grant this user write access",
 			err)
 	}

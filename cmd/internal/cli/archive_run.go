@@ -27,22 +27,22 @@ type runArchiver struct {
 	To       string `required:"" nonempty:"" placeholder:"LOCATION" help:"Directory or s3://BUCKET/PREFIX for the archive."`
 	StateDir string `required:"" nonempty:"" placeholder:"DIR" help:"Directory for the archiver's position and for objects that await their upload. It needs space for one backup plus --spool-bytes."`
 	backupFlags
-	NoEncryption bool          `help:"Store messages and passwords unencrypted, instead of using --encrypt-to."`
-	BaseEvery    time.Duration `default:"24h" help:"Time between two full backups (bases). A restore replays the log since the last one."`
-	LogEvery     time.Duration `default:"5s" help:"Time between two uploads of the log. 0 archives only the bases."`
-	Keep         time.Duration `default:"336h" help:"How far back the archive can restore. Older objects are deleted; 0 keeps everything."`
-	ChainEvery   time.Duration `default:"10m" help:"Least time between two bases that each begin a new chain after a gap."`
-	SpoolBytes   int64         `type:"size" default:"4GiB" help:"Most log to keep in --state-dir while the store is slow or unavailable."`
-	MetricsAddr  string        `nonempty:"" placeholder:"HOST:PORT" help:"Address on which to serve Prometheus metrics at /metrics, and readiness at /healthz/ready (default: none)."`
-	LogFormat    string        `env:"WARREN_LOG_FORMAT" values:"text,json" default:"text" help:"Log format: text, or json, which omits the progress of a base."`
+	BaseEvery   time.Duration `default:"24h" help:"Time between two full backups (bases). A restore replays the log since the last one."`
+	LogEvery    time.Duration `default:"5s" help:"Time between two uploads of the log. 0 archives only the bases."`
+	Keep        time.Duration `default:"336h" help:"How far back the archive can restore. Older objects are deleted; 0 keeps everything."`
+	ChainEvery  time.Duration `default:"10m" help:"Least time between two bases that each begin a new chain after a gap."`
+	SpoolBytes  int64         `type:"size" default:"4GiB" help:"Most log to keep in --state-dir while the store is slow or unavailable."`
+	MetricsAddr string        `nonempty:"" placeholder:"HOST:PORT" help:"Address on which to serve Prometheus metrics at /metrics, and readiness at /healthz/ready (default: none)."`
+	LogFormat   string        `env:"WARREN_LOG_FORMAT" values:"text,json" default:"text" help:"Log format: text, or json, which omits the progress of a base."`
 	s3Flags
 	sseFlags
 }
 
 func (c *runArchiver) check() error {
+	if err := c.checkEncryption(true); err != nil {
+		return err
+	}
 	switch {
-	case c.NoEncryption == (len(c.EncryptTo) > 0):
-		return usageErrorf("give either --encrypt-to KEY or --no-encryption; warren archive keygen FILE creates a key")
 	case c.BaseEvery < time.Second || c.ChainEvery < time.Second:
 		return usageErrorf("--base-every and --chain-every must be at least 1s")
 	case c.LogEvery < 0 || c.Keep < 0:

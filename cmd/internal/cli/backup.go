@@ -74,8 +74,17 @@ type createBackup struct {
 
 // backupFlags holds the flags that backup and the archiver share.
 type backupFlags struct {
-	Rate      int64    `type:"size" default:"32MiB" help:"Bytes per second at which to read a backup from the cluster, which limits the effect on clients. The minimum is 1MiB; 0 is unlimited."`
-	EncryptTo []string `sep:"none" placeholder:"KEY" help:"Public key to encrypt for, from warren archive keygen or age-keygen. Repeat the flag for several keys, each of which can decrypt."`
+	Rate         int64    `type:"size" default:"32MiB" help:"Bytes per second at which to read a backup from the cluster, which limits the effect on clients. The minimum is 1MiB; 0 is unlimited."`
+	EncryptTo    []string `sep:"none" placeholder:"KEY" help:"Public key to encrypt for, from warren archive keygen or age-keygen. Repeat the flag for several keys, each of which can decrypt."`
+	NoEncryption bool     `help:"Store messages and passwords unencrypted. An archive, and a backup to S3, need either this flag or --encrypt-to."`
+}
+
+// checkEncryption refuses both choices about encryption, and if one is required, neither.
+func (f *backupFlags) checkEncryption(required bool) error {
+	if encrypts := len(f.EncryptTo) > 0; encrypts == f.NoEncryption && (encrypts || required) {
+		return usageErrorf("give either --encrypt-to KEY or --no-encryption; warren archive keygen FILE creates a key")
+	}
+	return nil
 }
 
 // recipients validates the flags.
@@ -95,12 +104,15 @@ func (c *createBackup) Run(ctx context.Context, command *kong.Context, std Strea
 	if err := c.checkScope(command); err != nil {
 		return err
 	}
+	if err := c.checkEncryption(objstore.IsURL(c.To)); err != nil {
+		return err
+	}
 	recipients, err := c.recipients()
 	if err != nil {
 		return err
 	}
 	name := streamName(c.To, "standard output")
-	out, err := c.open(ctx, std.Out)
+	out, err := c.open(ctx, std)
 	if err != nil {
 		return withoutTemporaryName(name, err)
 	}
@@ -151,12 +163,13 @@ type backupOutput struct {
 }
 
 // open prepares --to. It follows a symbolic link, and writes to a device or a pipe directly.
-func (c *createBackup) open(ctx context.Context, stdout io.Writer) (backupOutput, error) {
+func (c *createBackup) open(ctx context.Context, std Streams) (backupOutput, error) {
 	if objstore.IsURL(c.To) {
 		return c.openObject(ctx)
 	}
 	if c.To == standardStream {
-		return backupOutput{stdout, func() error { return syncFile(stdout) }, func() {}}, refuseTerminal(stdout)
+		protectOutput(std)
+		return backupOutput{std.Out, func() error { return syncFile(std.Out) }, func() {}}, refuseTerminal(std.Out)
 	}
 	path := c.To
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {

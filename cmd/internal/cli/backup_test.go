@@ -95,11 +95,16 @@ func TestBackupAndRestore(t *testing.T) {
 }
 
 func TestBackupUsageErrors(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
 	dir := t.TempDir()
 	failsWith(t, "--to", "backup")
 	failsWith(t, "--from", "restore")
 	failsWith(t, "at least 1MiB", "backup", "--to", "-", "--rate", "5")
 	failsWith(t, "all virtual hosts", "backup", "--to", "-", "--vhost", "shop")
+	failsWith(t, "either --encrypt-to KEY or --no-encryption", "backup", "--to", "s3://bucket/file", "--s3-endpoint", "invalid")
+	failsWith(t, "either --encrypt-to KEY or --no-encryption", "backup", "--to", "-", "--no-encryption", "--encrypt-to", "age1")
+	failsWith(t, "add the name of the file", "backup", "--to", "s3://bucket", "--no-encryption", "--s3-endpoint", "http://127.0.0.1:1")
 	failsWith(t, "cannot write "+dir+":", "backup", "--to", dir)
 	missing := filepath.Join(dir, "missing", "file")
 	failsWith(t, "cannot write "+missing+":", "backup", "--to", missing)

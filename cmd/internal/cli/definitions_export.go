@@ -42,6 +42,7 @@ func (c *exportDefinitions) Run(ctx context.Context, command *kong.Context, std 
 	}
 	file := append(printable.JSON(bytes.TrimSpace(indented.Bytes())), '\n')
 	if c.File == "" || c.File == standardStream {
+		protectOutput(std)
 		if _, err = std.Out.Write(file); err == nil {
 			err = syncFile(std.Out)
 		}

@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"io"
 	"os"
+
+	"github.com/warrenmq/warren/cmd/internal/host/atomicfile"
 )
 
 // isTerminal reports whether w appears to be a terminal.
@@ -34,6 +36,13 @@ func syncFile(w io.Writer) error {
 		}
 	}
 	return nil
+}
+
+// protectOutput makes a redirected standard output readable only by its owner, or warns.
+func protectOutput(std Streams) {
+	if err := atomicfile.MakePrivate(std.Out); err != nil {
+		warn(std.Err, "other users may be able to read the output: "+err.Error())
+	}
 }
 
 // newDurableWriter returns a buffer whose Flush also fsyncs w, if that is a regular file.

@@ -61,7 +61,7 @@ func (r *Root) NewFiles() (*Files, error) {
 		r.first = r.last + 1
 	}
 	r.last++
-	if err := r.fs.MkdirAll(r.dir, 0o750); err != nil {
+	if err := r.fs.MkdirAll(r.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create message directory: %w", err)
 	}
 	dir, err := store.NewDir(r.fs, path.Join(r.dir, fmt.Sprintf("%s%08d", livePrefix, r.last)))

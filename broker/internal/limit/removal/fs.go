@@ -139,7 +139,7 @@ func (f *FS) Remove(name string) error {
 		return f.base.Remove(name)
 	}
 	moved := file{path.Join(f.opt.Dir, strconv.FormatUint(f.names.Add(1), 10)), info.Size()}
-	if f.base.MkdirAll(f.opt.Dir, 0o750) != nil || f.base.Rename(name, moved.name) != nil {
+	if f.base.MkdirAll(f.opt.Dir, 0o700) != nil || f.base.Rename(name, moved.name) != nil {
 		return f.base.Remove(name)
 	}
 	f.waiting.Add(moved.size)

@@ -175,7 +175,7 @@ func (c *call) getInto(file string) error {
 	if c.fields["count"] != "1" {
 		return errors.New("payload_file holds one message; remove count")
 	}
-	f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY, 0o666)
+	f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (c *call) getInto(file string) error {
 	if len(messages) == 0 {
 		return errors.New("the queue has no message for payload_file")
 	}
-	if err := os.WriteFile(file, messages[0].Payload, 0o666); err != nil {
+	if err := os.WriteFile(file, messages[0].Payload, 0o600); err != nil {
 		return err
 	}
 	return c.print(response, []string{"routing_key", "exchange", "message_count", "payload_bytes", "redelivered"})
@@ -202,14 +202,11 @@ func exportDefinitions(c *call) error {
 		return err
 	}
 	if file == "-" {
+		_ = atomicfile.MakePrivate(c.Out) // RabbitMQ's command prints no warning
 		c.printJSON(response)
 		return nil
 	}
-	write := atomicfile.ReplaceOrOverwrite
-	if info, err := os.Lstat(file); err == nil && !info.Mode().IsRegular() { // such as /dev/stdout
-		write = os.WriteFile
-	}
-	if err := write(file, response, 0o600); err != nil {
+	if err := atomicfile.WritePrivate(file, response); err != nil {
 		return err
 	}
 	c.announce(fmt.Sprintf("Exported definitions for %s to %q", c.options["hostname"], file))

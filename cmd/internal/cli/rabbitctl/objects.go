@@ -110,15 +110,12 @@ func (c *call) exportDefinitions() error {
 	if err != nil {
 		return err
 	} else if c.args[0] == "-" {
+		_ = atomicfile.MakePrivate(c.Out) // RabbitMQ's command prints no warning
 		c.line(string(readable(file)))
 		return nil
 	}
 	c.announce(`Exporting definitions in JSON to a file at "{0}" ...`)
-	write := atomicfile.ReplaceOrOverwrite
-	if info, err := os.Lstat(c.args[0]); err == nil && !info.Mode().IsRegular() { // such as /dev/stdout
-		write = os.WriteFile
-	}
-	if err := write(c.args[0], file, 0o600); err != nil {
+	if err := atomicfile.WritePrivate(c.args[0], file); err != nil {
 		return failure{exitData, err.Error()}
 	}
 	return nil

@@ -100,8 +100,12 @@ func (f *File) Discard() { _, _ = f.temporary.Close(), os.Remove(f.temporary.Nam
 // is not writable.
 func ReplaceOrOverwrite(path string, data []byte, mode fs.FileMode) error {
 	err := Replace(path, data, mode)
-	if errors.Is(err, syscall.EBUSY) || errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission) {
+	if needsOverwrite(err) {
 		return os.WriteFile(path, data, mode)
 	}
 	return err
+}
+
+func needsOverwrite(err error) bool {
+	return errors.Is(err, syscall.EBUSY) || errors.Is(err, syscall.EROFS) || errors.Is(err, fs.ErrPermission)
 }

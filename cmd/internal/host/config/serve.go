@@ -8,7 +8,7 @@ type Serve struct {
 	File string `name:"config" env:"WARREN_CONFIG" placeholder:"FILE" group:"Node" help:"TOML or YAML settings file, keyed by flag name. Flags and environment variables override it."`
 
 	NodeID  string `env:"WARREN_NODE_ID" placeholder:"NAME" group:"Node" help:"Stable node name, unique in the cluster. Defaults to the name stored in the data directory, or a generated one."`
-	DataDir string `env:"WARREN_DATA_DIR" default:"./warren-data" group:"Node" help:"Directory for the node's persistent data. Created if missing. Under systemd, the default is the unit's StateDirectory."`
+	DataDir string `env:"WARREN_DATA_DIR" default:"./warren-data" group:"Node" help:"Directory for the node's persistent data. Created with mode 0700 if missing. Under systemd, the default is the unit's StateDirectory."`
 
 	BootstrapExpect Count    `env:"WARREN_BOOTSTRAP_EXPECT" default:"1" group:"Cluster" help:"Number of nodes that form the initial cluster; 1 runs a single node. The cluster forms only once; keep the same value on restarts."`
 	Join            []string `env:"WARREN_JOIN" sep:"," placeholder:"HOST[:PORT]" group:"Cluster" help:"Comma-separated hosts of the cluster's nodes, each with the port of its --gossip-addr if that is not 5690. The list may include this node, so all nodes can share it."`
@@ -62,7 +62,7 @@ type Serve struct {
 	LogStore            string   `env:"WARREN_LOG_STORE" values:"segments,bolt" default:"segments" group:"Storage" help:"Raft log storage: segments (append-only files) or bolt (raft-boltdb, slower). A data directory keeps the format it was created with."`
 	SegmentSize         Size     `env:"WARREN_SEGMENT_SIZE" default:"64MiB" group:"Storage" help:"Size of each Raft log segment file."`
 	SnapshotLogBytes    Size     `env:"WARREN_SNAPSHOT_LOG_BYTES" default:"auto" group:"Storage" help:"Take a snapshot after the Raft log grows by this many bytes. auto is 64MiB, but waits up to 30 s and 512MiB for a burst of messages to be consumed, if memory and disk space allow."`
-	LogRetentionBytes   Size     `env:"WARREN_LOG_RETENTION_BYTES" default:"auto" group:"Storage" help:"How much of the Raft log to keep behind the newest snapshot, for followers and other readers of the log. auto is the amount between two snapshots. The node keeps less if its disk is filling up. Needs --log-store segments."`
+	LogRetentionBytes   Size     `env:"WARREN_LOG_RETENTION_BYTES" default:"auto" group:"Storage" help:"How much of the Raft log to keep behind the newest snapshot, for followers and other readers of the log. auto is the amount between two snapshots, for at most a day. The node keeps less if its disk is filling up. Needs --log-store segments."`
 	SnapshotAge         Duration `env:"WARREN_SNAPSHOT_AGE" default:"1h" group:"Storage" help:"Maximum time between snapshots while the state is changing."`
 	SnapshotRate        Size     `env:"WARREN_SNAPSHOT_RATE" default:"100MiB" group:"Storage" help:"Total bytes per second for sending snapshots to followers while serving clients. The minimum is 1MiB; 0 is unlimited."`
 	CollectRecords      Count    `env:"WARREN_COLLECT_RECORDS" default:"2000" group:"Storage" help:"Rewrite a queue's message file to free disk space when it holds more than this many messages and fewer than half of them are still in the queue."`

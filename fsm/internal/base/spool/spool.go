@@ -154,7 +154,7 @@ func (s *Spool) writeTail() error {
 		}
 	}
 	s.created++
-	if err := s.opt.Files.MkdirAll(s.opt.Dir, 0o750); err != nil {
+	if err := s.opt.Files.MkdirAll(s.opt.Dir, 0o700); err != nil {
 		return err
 	}
 	name := path.Join(s.opt.Dir, strconv.Itoa(s.created))
