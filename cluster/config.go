@@ -39,6 +39,8 @@ type Config struct {
 	GossipAddr      string
 	GossipAdvertise string
 	TLS             TLS // authentication and encryption between nodes; off by default
+	// Alone makes the node open neither port, so that no other node can join or reach it.
+	Alone bool
 	// Clients holds the advertised client addresses. They are gossiped, so that any node can direct
 	// a client to any other node.
 	Clients Addresses
@@ -254,6 +256,9 @@ func (c Config) withDefaults() (Config, error) {
 	if c.SnapshotRate < 0 || c.SnapshotRate > 0 && c.SnapshotRate < MinSnapshotRate {
 		invalid("invalid snapshot rate %d: use 0 for no limit, or at least %d bytes per second",
 			c.SnapshotRate, MinSnapshotRate)
+	}
+	if c.Alone {
+		c.closePorts()
 	}
 	c.TLS.Mode = cmp.Or(c.TLS.Mode, TLSOff)
 	problems = append(problems, c.TLS.check(c.Discovery == nil))

@@ -11,11 +11,11 @@ import (
 // CheckDataDir returns an error if the data directory needs a feature level above supported. It
 // only reads, so call it before anything writes there. Corruption is left for Open to report.
 func CheckDataDir(files vfs.FS, dir string, supported uint16) error {
-	level, err := peer.StoredFeatureLevel(files, dir)
+	record, err := peer.StoredRecord(files, dir)
 	if err != nil {
 		return err
 	}
-	if level > supported {
+	if level := record.FeatureLevel; level > supported {
 		return fmt.Errorf("data directory %s is at feature level %d, this release supports up to %d: it was "+
 			"written by a newer release of Warren and is unchanged; upgrade this node", dir, level, supported)
 	}

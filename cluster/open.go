@@ -60,6 +60,9 @@ func (n *Node) open() error {
 	if err := n.openDataDir(); err != nil {
 		return err
 	}
+	if err := n.recordSecurity(); err != nil {
+		return err
+	}
 	listener, err := c.Network.Listen(c.RaftAddr)
 	if err != nil {
 		return fmt.Errorf("listen for other nodes on %s: %w; choose another --raft-addr or stop "+

@@ -16,7 +16,7 @@ func main() {
 	const anyPort = "127.0.0.1:0"
 	node, err := server.New(server.Config{
 		NativeAddr: anyPort,
-		Cluster:    cluster.Config{DataDir: "data", BootstrapExpect: 1, RaftAddr: anyPort, GossipAddr: anyPort},
+		Cluster:    cluster.Config{DataDir: "data", BootstrapExpect: 1},
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -59,7 +59,8 @@ func newConfig(id string, voters int) (server.Config, error) {
 		return server.Config{}, fmt.Errorf("create the data directory: %w", err)
 	}
 	c := server.Config{
-		CloseWithin: time.Second, // limits the wait for clients that the test left connected
+		CloseWithin:       time.Second, // limits the wait for clients that the test left connected
+		NodePortsIfNeeded: true,
 		Cluster: cluster.Config{
 			NodeID: id, DataDir: dir, BootstrapExpect: voters,
 			SegmentBytes: 4 << 20,   // small, because log segments are preallocated

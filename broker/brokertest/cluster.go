@@ -74,7 +74,9 @@ func (c *Cluster) start(size int) error {
 		join = append(join, config.Cluster.GossipAddr)
 	}
 	for _, b := range c.nodes {
-		b.config.Cluster.Join = join
+		if size > 1 {
+			b.config.Cluster.Join = join
+		}
 		if err := b.start(); err != nil {
 			return err
 		}

@@ -28,7 +28,7 @@ type NodeTLS struct {
 
 const (
 	// generateSecret is a shell command that writes a new secret.
-	generateSecret = "(umask 077; head -c 32 /dev/urandom | base64 >cluster.secret)"
+	generateSecret = "sh -c 'umask 077; head -c 32 /dev/urandom | base64 >cluster.secret'"
 	// minSecretSymbols is the number of different bytes below which a secret counts as guessable.
 	minSecretSymbols = 6
 )

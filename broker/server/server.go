@@ -58,6 +58,9 @@ type Config struct {
 	ListenWhenReady bool
 	// MaxAMQPConnections limits the sockets of each AMQP port. Zero means no such limit.
 	MaxAMQPConnections int
+	// NodePortsIfNeeded means that the addresses for Raft and gossip in Cluster are only defaults. As
+	// if they were empty, a node that neither lists nor stores other members opens neither port.
+	NodePortsIfNeeded bool
 	// NoLinks keeps this node from running shovels and federation links.
 	NoLinks bool
 
@@ -153,7 +156,8 @@ type Server struct {
 	ports clientPorts
 	fatal chan error // capacity 1; receives a fatal state machine error
 
-	running atomic.Bool // Run has been called
+	nodePorts NodePorts
+	running   atomic.Bool // Run has been called
 }
 
 // New locks and opens the data directory, binds the listeners and starts the Raft node. The caller
@@ -203,8 +207,17 @@ func (s *Server) open() (err error) {
 			_ = s.unlock()
 		}
 	}()
-	// Lock the directory before anything in it is read or modified.
-	if err = s.lockDirectory(); err != nil {
+	// These refusals come first, so that they do not even create the directory.
+	if err = c.NodeTLS.configure(&c.Cluster); err != nil {
+		return &exitError{exitSettings, err}
+	}
+	var unreadable error
+	if s.nodePorts, unreadable = c.chooseNodePorts(s.watch); ExitCode(unreadable) == exitSettings {
+		return unreadable
+	}
+	c.Cluster.Alone = !s.nodePorts.Open()
+	// Lock the directory before anything in it is modified. Its errors explain an unreadable one best.
+	if err = cmp.Or(s.lockDirectory(), unreadable); err != nil {
 		return err
 	}
 	c.Cluster.Commands = fsm.MaxFeatureLevel()
@@ -238,9 +251,6 @@ func (s *Server) open() (err error) {
 		c.Cluster.SnapshotBytes = n
 	}
 	c.Cluster.SnapshotBytes = s.disk.limitLogBytes(cmp.Or(c.Cluster.SnapshotBytes, cluster.DefaultSnapshotBytes))
-	if err = c.NodeTLS.configure(&c.Cluster); err != nil {
-		return err
-	}
 	if err = s.openOTLP(&c.Broker); err != nil {
 		return err
 	}

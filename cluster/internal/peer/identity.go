@@ -73,6 +73,9 @@ type Record struct {
 	// MajorityOf identifies the list of nodes of which this node's cluster has had more than half as
 	// voters. The cluster may then shrink without being taken for a stray volume (rule 23).
 	MajorityOf string `json:",omitempty"`
+	// Secured is set if the node had credentials when it last opened its Raft and gossip ports, so
+	// that a start without them can be refused.
+	Secured bool `json:",omitempty"`
 	// Peers holds the latest known boot counter and boot ID of each other server (rule 18).
 	Peers map[string]Boot `json:",omitempty"`
 }
@@ -286,19 +289,19 @@ func readFile(files vfs.FS, name string) ([]byte, error) {
 	return data, errors.Join(err, f.Close())
 }
 
-// StoredFeatureLevel returns the feature level in dir's identity file without writing anything. It
-// returns 0 if the file is missing or corrupt; OpenIdentity reports corruption.
-func StoredFeatureLevel(files vfs.FS, dir string) (uint16, error) {
+// StoredRecord returns the record in dir without writing anything. It returns the zero record if the
+// file is missing or corrupt; OpenIdentity reports corruption.
+func StoredRecord(files vfs.FS, dir string) (Record, error) {
 	data, err := readFile(files, path.Join(dir, identityFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil
+		return Record{}, nil
 	} else if err != nil {
-		return 0, fmt.Errorf("read the node's identity: %w", err)
+		return Record{}, fmt.Errorf("read the node's identity: %w", err)
 	}
 	if record, err := decodeIdentity(data); err == nil {
-		return record.FeatureLevel, nil
+		return record, nil
 	}
-	return 0, nil
+	return Record{}, nil
 }
 
 // ReadIdentity returns the record in dir without writing anything. The error wraps fs.ErrNotExist

@@ -89,6 +89,10 @@ func TestLocalClusterRestartsNodesAndKeepsMessages(t *testing.T) {
 		t.Errorf("a second cluster in the directory: status %d: %s", status, failure)
 	}
 
+	if status := warren(t, "", "cluster", "status", "--json", "--servers", r.native); strings.Count(status, `"require"`) != 3 {
+		t.Errorf("the nodes do not all require a secret:\n%s", status)
+	}
+
 	leader := r.await(`(n\d) is the leader`)[1]
 	must(t, syscall.Kill(r.pids[leader], syscall.SIGKILL))
 	r.await(leader + ` exited \(signal: killed\)`)

@@ -142,7 +142,7 @@ func (s *serve) openLocalNode(local *localNode, log *slog.Logger) (*server.Serve
 		c.AMQPAdvertise, c.HTTPAdvertise = "", ""                 // the API then shows the interfaces, as in RabbitMQ
 		c.Broker.NodeName = local.info.Name
 		if local.cluster == nil {
-			config.Isolate(&c.Cluster)
+			c.Cluster.Alone = true
 		} else {
 			local.cluster.apply(c)
 		}

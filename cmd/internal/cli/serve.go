@@ -134,7 +134,8 @@ func (s *serve) open(std Streams, log *slog.Logger, change func(*server.Config))
 		}
 	}
 	line := fmt.Sprintf("warren %s listens: native %s, amqp %s, http %s, raft %s, gossip %s; data in %s%s", server.Version(),
-		node.NativeAddr(), cmp.Or(node.AMQPAddr(), "none"), cmp.Or(node.HTTPAddr(), "none"), s.RaftAddr, s.GossipAddr, s.DataDir, optional)
+		node.NativeAddr(), cmp.Or(node.AMQPAddr(), "none"), cmp.Or(node.HTTPAddr(), "none"),
+		cmp.Or(node.NodePorts().Raft, "none"), cmp.Or(node.NodePorts().Gossip, "none"), s.DataDir, optional)
 	if s.LogFormat == "json" { // at every log level, since scripts wait for this line
 		slog.New(slog.NewJSONHandler(std.Out, nil)).Info(line)
 	} else {

@@ -61,6 +61,7 @@ func (s *Serve) applyHosts(given func(flag string) bool) {
 	} else if advertise != "" && isWildcard(advertise) {
 		c.add("advertise", "%s cannot be dialed; give the name or address at which others reach this host", advertise)
 	}
+	s.nodePortsIfNeeded = advertise+s.AdvertiseRaft+s.AdvertiseGossip == "" && !given("raft-addr") && !given("gossip-addr")
 	if len(c.problems) == 0 {
 		single := advertise == "" && s.BootstrapExpect.N == 1 && len(s.Join) == 0
 		bound := s.applyBind(bind, single && isWildcard(bind), given)

@@ -14,7 +14,7 @@ type NodeTLS struct {
 	ClusterSecretFile string `env:"WARREN_CLUSTER_SECRET_FILE" placeholder:"FILE" group:"Cluster" help:"File with a random text of at least 20 characters, the same on every node. Nodes use it to authenticate each other and encrypt their traffic. It is read at startup, and takes precedence over the cluster's certificates in --tls-dir."`
 
 	TLSDir     string `name:"tls-dir" env:"WARREN_TLS_DIR" placeholder:"DIR" group:"TLS" help:"Directory with this node's certificates and keys, as created by warren tls init. Turns on TLS for clients and between nodes. Changed files are reloaded without a restart."`
-	ClusterTLS string `name:"cluster-tls" env:"WARREN_CLUSTER_TLS" values:"off,accept,prefer,require" placeholder:"MODE" group:"TLS" help:"Mutual TLS and encrypted gossip between nodes: off, accept (send plain text, accept both), prefer (encrypt, accept both) or require. A running cluster adopts them in this order, with a rolling restart each. Defaults to require if --cluster-secret-file or --tls-dir is set."`
+	ClusterTLS string `name:"cluster-tls" env:"WARREN_CLUSTER_TLS" values:"off,accept,prefer,require" placeholder:"MODE" group:"TLS" help:"Mutual TLS and encrypted gossip between nodes: off, accept (send plain text, accept both), prefer (encrypt, accept both) or require. A running cluster adopts them in this order, with a rolling restart each. Defaults to require if --cluster-secret-file or --tls-dir is set. Without either, a node needs off if its Raft or gossip port is not on loopback, or if it last ran with one of them."`
 
 	clusterSecret string // the content of ClusterSecretFile, once checked
 }
@@ -67,4 +67,6 @@ func (s *Serve) nodeTLS() server.NodeTLS {
 		KeyPasswordFile: s.TLSKeyPasswordFile}
 }
 
-func (s *Serve) applyNodeTLS(c *server.Config) { c.NodeTLS = s.nodeTLS() }
+func (s *Serve) applyNodeTLS(c *server.Config) {
+	c.NodeTLS, c.NodePortsIfNeeded = s.nodeTLS(), s.nodePortsIfNeeded
+}

@@ -67,6 +67,38 @@ func TestClusterSecretFile(t *testing.T) {
 	}
 }
 
+func TestSettingsThatOpenThePortsForNodes(t *testing.T) {
+	for flags, want := range map[string]string{
+		"":                                    "closed",
+		"--bind 0.0.0.0":                      "closed",
+		"--bind 10.0.0.1":                     "closed",
+		"--bind a":                            "closed",
+		"--bind a --advertise-amqp b:1":       "closed",
+		"--raft-addr 127.0.0.1:5680":          "open",
+		"--bootstrap-expect 3 --join a:1":     "open",
+		"--bind a --join a --cluster-tls off": "open",
+		"--bind a --join a":                   "refused",
+		"--bind 0.0.0.0 --advertise a":        "refused",
+		"--bind a --advertise-gossip b:1":     "refused",
+		"--bind a --gossip-addr 127.0.0.1:1":  "refused",
+		"--bind 10.0.0.1 --bootstrap-expect 3 --join 10.0.0.1,10.0.0.2,10.0.0.3": "refused",
+	} {
+		s := parse(t, append(strings.Fields(flags), "--data-dir", t.TempDir())...)
+		if p := s.Problems(); len(p) > 0 {
+			t.Fatalf("%q: %q", flags, p)
+		}
+		got := "closed"
+		if ports, err := s.Config(nil, "v").NodePorts(); err != nil {
+			got = "refused"
+		} else if ports.Open() {
+			got = "open"
+		}
+		if got != want {
+			t.Errorf("%q: got %s, want %s", flags, got, want)
+		}
+	}
+}
+
 func TestKeyInPlaceOfAPathIsNotQuoted(t *testing.T) {
 	a, err := pki.Init(t.TempDir(), []pki.Node{{Name: "n1"}}, pki.Options{})
 	if err != nil {

@@ -11,17 +11,17 @@ type Serve struct {
 	DataDir string `env:"WARREN_DATA_DIR" default:"./warren-data" group:"Node" help:"Directory for the node's persistent data. Created with mode 0700 if missing. Under systemd, the default is the unit's StateDirectory."`
 
 	BootstrapExpect Count    `env:"WARREN_BOOTSTRAP_EXPECT" default:"1" group:"Cluster" help:"Number of nodes that form the initial cluster; 1 runs a single node. The cluster forms only once; keep the same value on restarts."`
-	Join            []string `env:"WARREN_JOIN" sep:"," placeholder:"HOST[:PORT]" group:"Cluster" help:"Comma-separated hosts of the cluster's nodes, each with the port of its --gossip-addr if that is not 5690. The list may include this node, so all nodes can share it."`
+	Join            []string `env:"WARREN_JOIN" sep:"," placeholder:"HOST[:PORT]" group:"Cluster" help:"Comma-separated hosts of the cluster's nodes, each with the port of its --gossip-addr if that is not 5690. The list may include this node, so all nodes can share it. A new cluster forms only once every listed node has answered and is empty."`
 	Timing          string   `env:"WARREN_TIMING" values:"default,fast" default:"default" group:"Cluster" help:"How quickly an unresponsive leader is replaced: default (about 1 s) or fast (about 0.5 s, for hosts that are never overloaded). A crashed leader is replaced in milliseconds either way."`
 	MaxFeatureLevel Level    `env:"WARREN_MAX_FEATURE_LEVEL" default:"auto" group:"Cluster" help:"Highest feature level that the cluster may reach. A new level turns on features that older releases cannot read, so set the current one before an upgrade that you may want to roll back. Setting it on one node is enough; it never lowers the level. With auto, the level rises once every node supports it."`
 
-	Bind      string `env:"WARREN_BIND" placeholder:"HOST" group:"Addresses" help:"Host name or IP address on which all ports listen, in place of 127.0.0.1. A wildcard (0.0.0.0 or ::) needs --advertise in a cluster. On a single node without --advertise, it opens only the ports for clients, which must then log in. A flag for one port, such as --amqp-addr, takes precedence."`
+	Bind      string `env:"WARREN_BIND" placeholder:"HOST" group:"Addresses" help:"Host name or IP address on which all ports listen, in place of 127.0.0.1. A wildcard (0.0.0.0 or ::) needs --advertise in a cluster. A single node without --advertise opens only the ports for clients. A flag for one port, such as --amqp-addr, takes precedence."`
 	Advertise string `env:"WARREN_ADVERTISE" placeholder:"HOST" group:"Addresses" help:"Host name or IP address that clients and other nodes dial, with the port of each listener. Defaults to --bind. A flag for one port, such as --advertise-amqp, takes precedence."`
 
 	NativeAddr string `env:"WARREN_NATIVE_ADDR" default:"127.0.0.1:5670" group:"Addresses" help:"Listen address for the native protocol, used by the Go client and the command line."`
 	AMQPAddr   string `name:"amqp-addr" env:"WARREN_AMQP_ADDR" default:"127.0.0.1:5672" group:"Addresses" help:"Listen address for AMQP 0-9-1 and 1.0, or none. Clients may connect to any node, and stay connected when the leader changes."`
 	HTTPAddr   string `name:"http-addr" env:"WARREN_HTTP_ADDR" default:"127.0.0.1:15672" group:"Addresses" help:"Listen address for HTTP: health checks, metrics, cluster status and the management API. With none, the port stays closed."`
-	RaftAddr   string `env:"WARREN_RAFT_ADDR" default:"127.0.0.1:5680" group:"Addresses" help:"Listen address for Raft, by which nodes replicate their data."`
+	RaftAddr   string `env:"WARREN_RAFT_ADDR" default:"127.0.0.1:5680" group:"Addresses" help:"Listen address for Raft, by which nodes replicate their data. A single node opens this port and that for gossip only if it has --join, --advertise or an address for one of them."`
 	GossipAddr string `env:"WARREN_GOSSIP_ADDR" default:"127.0.0.1:5690" group:"Addresses" help:"Listen address (TCP and UDP) for gossip, by which nodes find each other and notice failures."`
 
 	Listen []string `env:"WARREN_LISTEN" sep:"," placeholder:"PROTOCOL=HOST:PORT" group:"Addresses" help:"Comma-separated further listen addresses, such as amqp=[::1]:5672 or https=:15671. The protocols are amqp, mqtt, stomp, stream, http and metrics, and for ports that require TLS, amqps, mqtts, stomps, streams, https and metrics-tls. With the prefix web-, a port for MQTT or STOMP admits the pages of all origins unless --websocket-origins is set."`
@@ -83,7 +83,8 @@ type Serve struct {
 	diskTimeoutGiven bool     // an explicit value also sets the timeout for other files
 	warnings         []string // messages about ignored input
 
-	openSingle   bool     // a single node listens on a wildcard address that it does not advertise
-	hostProblems []string // errors in --bind and --advertise
-	applied      bool     // AfterApply has run; Kong calls it once more for each struct that embeds Serve
+	openSingle        bool     // a single node listens on a wildcard address that it does not advertise
+	nodePortsIfNeeded bool     // no setting gives Raft or gossip an address, except for --bind
+	hostProblems      []string // errors in --bind and --advertise
+	applied           bool     // AfterApply has run; Kong calls it once more for each struct that embeds Serve
 }

@@ -7,12 +7,14 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/url"
 	"os"
 	"path/filepath"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/host/atomicfile"
 	"github.com/warrenmq/warren/cmd/internal/host/pki"
 	"github.com/warrenmq/warren/cmd/internal/host/poll"
 )
@@ -97,6 +99,22 @@ func EnableTLS(dir string, nodes []SecureNode) (*tls.Config, error) {
 		n.Process.Args = append(n.Process.Args, "--tls-dir", authority.NodeDir(n.ID), "--amqps-addr", n.AMQPS)
 	}
 	return &tls.Config{RootCAs: roots}, nil
+}
+
+// EnableSecret makes the nodes authenticate each other, so that other users of the host cannot join
+// them. It generates the secret unless the cluster's directory has one, and must be called before the
+// nodes start.
+func (n *Nodes) EnableSecret() error {
+	file := filepath.Join(n.dir, "cluster.secret")
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		if err := atomicfile.Replace(file, []byte(rand.Text()+"\n"), 0o600); err != nil {
+			return fmt.Errorf("write the cluster's secret: %w", err)
+		}
+	}
+	for _, m := range n.all {
+		m.Args = append(m.Args, "--cluster-secret-file", file)
+	}
+	return nil
 }
 
 // RequireLogin makes nodes that have not been started refuse anonymous clients.

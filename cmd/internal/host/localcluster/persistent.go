@@ -79,6 +79,9 @@ func (p Persistent) Run(ctx context.Context) error {
 		}
 	}
 	nodes, err := newNodes(p.Executable, p.Dir, addresses, p.Flags)
+	if err == nil {
+		err = nodes.EnableSecret()
+	}
 	if err != nil {
 		return err
 	}

@@ -135,6 +135,32 @@ func TestRunningClusterAdoptsTLS(t *testing.T) {
 	expectNoMismatch(t, nodes)
 }
 
+// The nodes also have certificates, which a secret overrides.
+func TestRunningClusterReplacesItsSecret(t *testing.T) {
+	t.Parallel()
+	const before, after = "q0Zr7Lw+3kXv/9TbYc1Hs5Ne", "Jd84mPx2Ua6/Vg0eRt+5oWiK"
+	nodes, _ := newCluster(t)
+	nodes[0].config.NodeTLS.Dir = ""
+	for _, n := range nodes {
+		n.config.NodeTLS.Secret = before
+		n.start(t, cluster.TLSRequire)
+	}
+	awaitHealthy(t, nodes)
+	l := startLoad(t, nodes)
+	for _, pass := range []server.NodeTLS{{Secret: before, Mode: cluster.TLSPrefer}, {Secret: before, Mode: cluster.TLSAccept},
+		{Secret: after, Mode: cluster.TLSAccept}, {Secret: after, Mode: cluster.TLSPrefer}, {Secret: after, Mode: cluster.TLSRequire}} {
+		for _, n := range nodes {
+			n.stop()
+			l.awaitProgress(t)
+			n.config.NodeTLS.Secret = pass.Secret
+			n.start(t, pass.Mode)
+			awaitHealthy(t, nodes)
+		}
+	}
+	l.finish(t)
+	expectNoMismatch(t, nodes)
+}
+
 func TestRunningClusterRotatesItsKeys(t *testing.T) {
 	t.Parallel()
 	nodes, a := newCluster(t)

@@ -77,7 +77,8 @@ const (
 // stressFlags make even a short run take many snapshots, roll log segments and compact message
 // files.
 var stressFlags = []string{"--snapshot-log-bytes", "2MiB", "--segment-size", "1MiB", "--collect-records", "200", "--index-memory-messages", "1000",
-	"--memory", "512MiB", "--min-disk-free", "16MiB", "--loopback-users", "none"}
+	"--memory", "512MiB", "--min-disk-free", "16MiB", "--loopback-users", "none",
+	"--status-access", "open"}
 
 // newCluster lays out a cluster in dir without starting its nodes.
 func newCluster(executable, dir string, loopback bool, smallDiskSize int) (*cluster, error) {

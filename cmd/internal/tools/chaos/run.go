@@ -108,6 +108,8 @@ func (r *run) prepare() (err error) {
 		n.faults = r.injector.faults()
 		if err = n.restrict(r.Faults); err == nil && r.TLS {
 			err = r.cluster.secure(r.Dir)
+		} else {
+			r.cluster.allowPlainText()
 		}
 		r.prepareSnapshotFault(n)
 		if err != nil {

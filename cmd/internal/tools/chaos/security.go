@@ -31,6 +31,14 @@ func (c *cluster) secure(dir string) (err error) {
 	return nil
 }
 
+// allowPlainText is the alternative to secure. The nodes' addresses are reachable only from the run's
+// own network, in which the clients are on another host.
+func (c *cluster) allowPlainText() {
+	for _, n := range c.nodes {
+		n.Args = append(n.Args, "--cluster-tls", "off", "--anonymous", "any")
+	}
+}
+
 // ignoreLosses keeps a native client from logging a loss. Package nativecheck judges losses, and the
 // other clients' histories tolerate them.
 var ignoreLosses = client.WithLossHandler(func(client.Loss) {})

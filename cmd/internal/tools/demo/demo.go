@@ -58,6 +58,9 @@ func Run(ctx context.Context, o Options) (err error) {
 		}()
 	}
 	cluster, err := localcluster.New(o.Executable, dir, 3)
+	if err == nil {
+		err = cluster.EnableSecret()
+	}
 	if err != nil {
 		return err
 	}

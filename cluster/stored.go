@@ -1,0 +1,54 @@
+package cluster
+
+import (
+	"io"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/warrenmq/warren/cluster/internal/peer"
+	"github.com/warrenmq/warren/cluster/internal/storage"
+	"github.com/warrenmq/warren/fsm/store/vfs"
+)
+
+// Stored tells what a data directory records about the node's peers. It never writes.
+type Stored struct {
+	files  vfs.FS
+	dir    string
+	record peer.Record
+}
+
+// ReadStored reads a data directory, which need not exist. Corruption is left for Open to report.
+func ReadStored(files vfs.FS, dir string) (Stored, error) {
+	record, err := peer.StoredRecord(files, dir)
+	return Stored{files, dir, record}, err
+}
+
+// Secured reports whether the node had credentials when it last opened its Raft and gossip ports.
+func (s Stored) Secured() bool { return s.record.Secured }
+
+// HasOtherMembers reports whether the node's cluster has, or may have, other members. If the node
+// has ever met another, that takes reading its log.
+func (s Stored) HasOtherMembers() bool {
+	v := s.record
+	if len(v.Peers) == 0 && len(v.Founders) < 2 {
+		return false
+	}
+	found, err := storage.NewSurvey(storage.SurveyOptions{Files: s.files, DataDir: s.dir, Identity: v,
+		Check: func(io.Reader) error { return nil }})
+	if err != nil || found.LogError != nil || found.SnapshotError != nil || v.Quarantined != "" {
+		return true
+	}
+	self := raft.ServerID(v.NodeID + "@" + v.Incarnation)
+	servers := found.Configuration.Servers
+	return len(servers) == 0 || slices.ContainsFunc(servers, func(m raft.Server) bool { return m.ID != self })
+}
+
+// recordSecurity keeps peer.Record.Secured current. It is called before the ports open.
+func (n *Node) recordSecurity() error {
+	secured := n.config.TLS.Mode != TLSOff
+	if n.config.Alone || secured == n.identity.Get().Secured {
+		return nil
+	}
+	return n.identity.Update(func(v *peer.Record) { v.Secured = secured })
+}
