@@ -31,15 +31,16 @@ type bootstrapper struct {
 	empty          *atomic.Bool // the node has no Raft state; cleared by a bootstrap
 	onBootstrap    func()
 
+	unanswered     []string  // the entries of join that may lead to a node with data
 	present        []string  // the servers that were present at the last call of isSettled
 	presentSince   time.Time // when the list of present servers last changed
 	duplicateSince time.Time // when a duplicate node ID appeared; zero if there is none
-	logged         string    // the node IDs that logWaiting last saw
+	logged         string    // what logWaiting last saw
 }
 
-// maybeBootstrap forms the cluster if all expected nodes are present, none belongs to a cluster,
-// and this node has the smallest ID (rule 23). The initial voters are persisted first, so a crash
-// during the bootstrap leads to the same cluster after the restart.
+// maybeBootstrap forms the cluster if all expected and all listed nodes are present, none belongs to
+// a cluster, and this node has the smallest ID (rule 23). The initial voters are persisted first, so
+// a crash during the bootstrap leads to the same cluster after the restart.
 func (b *bootstrapper) maybeBootstrap() error {
 	v := b.identity.Get()
 	if v.Quarantined != "" {
@@ -77,8 +78,8 @@ func (b *bootstrapper) maybeBootstrap() error {
 	return nil
 }
 
-// logWaiting logs which nodes are present while this node has no cluster, whenever that list
-// changes.
+// logWaiting logs which nodes are present and which addresses are silent while this node has no
+// cluster, whenever that changes.
 func (b *bootstrapper) logWaiting() {
 	if !b.empty.Load() || b.identity.Get().ClusterID != "" {
 		return
@@ -87,12 +88,12 @@ func (b *bootstrapper) logWaiting() {
 	for _, m := range b.book.Alive() {
 		nodeIDs = append(nodeIDs, m.NodeID)
 	}
-	now := strings.Join(nodeIDs, " ")
-	if now != b.logged && now != "" { // the list is empty while this node leaves gossip
-		b.log.Info("waiting for other nodes before forming or joining a cluster", "here", now,
-			"expected", b.expect, "join", strings.Join(b.join, ","))
+	here, silent := strings.Join(nodeIDs, " "), strings.Join(b.unanswered, ",")
+	if here+silent != b.logged && here != "" { // the list is empty while this node leaves gossip
+		b.log.Info("waiting for other nodes before forming or joining a cluster", "here", here,
+			"expected", b.expect, "no_answer_from", silent, "join", strings.Join(b.join, ","))
 	}
-	b.logged = now
+	b.logged = here + silent
 }
 
 // initialVoters returns the first voters if this node should bootstrap the cluster, or nil.
@@ -121,7 +122,7 @@ func (b *bootstrapper) initialVoters() []string {
 		out = append(out, m.Server)
 	}
 	b.duplicateSince = time.Time{}
-	if len(out) < b.expect {
+	if len(out) < b.expect || len(b.unanswered) > 0 {
 		return nil
 	}
 	if (len(out) > b.expect || b.joinPeers >= b.expect) && !b.isSettled(out) {

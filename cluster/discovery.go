@@ -54,6 +54,15 @@ func (n *Node) advertiseErr() error {
 	return nil
 }
 
+// unansweredPeers returns the entries of the join list whose nodes are unknown while this node is
+// empty. A custom discovery does not use that list.
+func (n *Node) unansweredPeers() []string {
+	if g, ok := n.discovery.(*gossip.Gossip); ok && n.empty.Load() {
+		return g.Unanswered(n.config.joinPeers(g.Address()))
+	}
+	return nil
+}
+
 // maxJoinPeers returns how many other nodes the join list may lead to. A list that is too short for
 // the expected nodes and has a name counts as more than expected, because a name can have any number
 // of addresses.

@@ -44,6 +44,7 @@ func (n *Node) runMembership() {
 	advertised, foreign, former := n.self(), "", ""
 	committed := uint64(0)
 	for {
+		n.bootstrap.unanswered = n.unansweredPeers() // first, so that the book has every node that answered
 		n.book.SetAlive(n.discovery.Members())
 		if now := n.self(); now != advertised {
 			if err := n.discovery.Update(now); err != nil {
@@ -80,11 +81,10 @@ func (n *Node) runMembership() {
 	}
 }
 
-// logForeignNodes warns about gossip peers that belong to another cluster. They appear when nodes
-// are first started standalone and later pointed at each other: each remains its own cluster and
-// serves clients. It logs only if the list of node IDs differs from previous, and returns the
-// current list.
-func (n *Node) logForeignNodes(previous string) string {
+// ForeignNodes returns the IDs of the gossip peers that belong to another cluster. They appear when
+// nodes are first started standalone and later pointed at each other: each remains its own cluster
+// and serves clients.
+func (n *Node) ForeignNodes() []string {
 	mine := n.ClusterID()
 	var nodeIDs []string
 	for _, m := range n.book.Alive() {
@@ -93,11 +93,16 @@ func (n *Node) logForeignNodes(previous string) string {
 			nodeIDs = append(nodeIDs, m.NodeID)
 		}
 	}
-	now := strings.Join(nodeIDs, " ")
+	return nodeIDs
+}
+
+// logForeignNodes logs ForeignNodes if they differ from previous, and returns the current list.
+func (n *Node) logForeignNodes(previous string) string {
+	now := strings.Join(n.ForeignNodes(), " ")
 	if now != previous && now != "" {
 		n.log.Warn("found nodes of another cluster, and clusters never merge; to add such a node to this "+
 			"cluster, start it with an empty data directory",
-			"nodes", now, "cluster", mine)
+			"nodes", now, "cluster", n.ClusterID())
 	}
 	return now
 }

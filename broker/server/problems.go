@@ -47,6 +47,7 @@ func (s *Server) problems(figures func(context.Context) []httpapi.Diagnostics) f
 func (s *Server) localProblems() (list []nodeinfo.Problem) {
 	list = append(list, s.majorityWait()...)
 	list = append(list, s.minorityOfList()...)
+	list = append(list, s.foreignNodes()...)
 	list = append(list, s.shrunkenCluster()...)
 	list = append(list, s.corruptionProblems()...)
 	list = append(list, s.replicationProblems()...)

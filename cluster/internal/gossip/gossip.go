@@ -49,8 +49,9 @@ type Gossip struct {
 	departures uint64 // counts the changes that removed members from alive
 	// alive holds the live members by memberlist name. It is a copy, because memberlist mutates the
 	// nodes it returns while callers read them.
-	alive  map[string]peer.Member
-	routes map[string]string // by namedAddress
+	alive   map[string]peer.Member
+	routes  map[string]string // by namedAddress
+	answers answers
 }
 
 // Options configures Start.

@@ -94,6 +94,7 @@ func newJoiner(g *Gossip, join []string) *joiner {
 func (j *joiner) round(ctx context.Context, list *memberlist.Memberlist) {
 	g := j.gossip
 	addresses, failed := j.missing(ctx, g.view())
+	j.publish() // now too, because a silent address delays the round
 	errs, slots := make([]error, len(addresses)), make(chan struct{}, maxJoins)
 	var work sync.WaitGroup
 	for i, a := range addresses {
@@ -119,6 +120,7 @@ func (j *joiner) round(ctx context.Context, list *memberlist.Memberlist) {
 		}
 	}
 	j.updateRoutes(addresses, errs)
+	j.publish()
 	// Do not warn in the first round, when the other nodes may still be starting.
 	if len(failed) > 0 && j.started && g.view().alone() && ctx.Err() == nil {
 		j.unreachableLog.Warn(g.log, "cannot reach any other node; check that the nodes are running and that --join is correct",
