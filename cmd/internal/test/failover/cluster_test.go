@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -246,13 +247,24 @@ func (c *cluster) AwaitConverged() (s native.ClusterStatus) {
 	return s
 }
 
+// options returns how a native client reaches the cluster and logs in.
+func (c *cluster) options() []client.Option {
+	options := c.access.Options()
+	if h := c.nodes[0].host; h.network != nil {
+		options = append(options, client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
+			return h.dial(ctx, "tcp", address)
+		}))
+	}
+	return options
+}
+
 // Dial connects a client, which is closed when the test ends.
 func (c *cluster) Dial(options ...client.Option) *client.Connection {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
 	log := slog.New(slog.NewTextHandler(c.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	conn, err := client.Dial(ctx, c.Servers(), append(append(c.access.Options(), options...), client.WithLogger(log))...)
+	conn, err := client.Dial(ctx, c.Servers(), append(append(c.options(), options...), client.WithLogger(log))...)
 	if err != nil {
 		c.t.Fatalf("dial: %v", err)
 	}

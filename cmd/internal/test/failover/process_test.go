@@ -2,9 +2,11 @@ package failover
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -19,6 +21,7 @@ import (
 	"github.com/warrenmq/warren/cmd/internal/host/localcluster"
 	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/cmd/internal/tools/bench/usage"
+	"github.com/warrenmq/warren/cmd/internal/tools/chaos/network"
 	"github.com/warrenmq/warren/protocol/native"
 )
 
@@ -46,7 +49,24 @@ type node struct {
 	mqtt   string      // value of --mqtt-addr, if any
 	https  *tls.Config // if set, the test's HTTP requests use TLS
 
+	login *url.Userinfo // if set, the test's HTTP requests log in
+	host  host
+
 	process localcluster.Process
+}
+
+// host is a node's place on a network of namespaces. The zero value is the test's own host.
+type host struct {
+	network network.Network
+	index   int
+}
+
+// dial connects to an address from the host of the network's clients.
+func (h host) dial(ctx context.Context, kind, address string) (net.Conn, error) {
+	if h.network == nil {
+		return new(net.Dialer).DialContext(ctx, kind, address)
+	}
+	return h.network.Dial(ctx, kind, address)
 }
 
 func newNode(t *testing.T, id string, args []string) *node {
@@ -85,6 +105,9 @@ func (n *node) Start() {
 	}
 	path, err := filepath.Abs(cmp.Or(n.binary, warren))
 	proctest.Must(n.t, err)
+	if n.host.network != nil {
+		path, args = n.host.network.Command(n.host.index, path, args)
+	}
 	n.process.Path, n.process.Args = path, args
 	proctest.Must(n.t, n.process.Start())
 }
@@ -192,15 +215,15 @@ func (n *node) bytesUnder(subdir string) (total int64) {
 
 var httpClient = &http.Client{Timeout: minTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
 
-func (n *node) get(path string) ([]byte, error) { return n.getAs(nil, path) }
+func (n *node) get(path string) ([]byte, error) { return n.getAs(n.login, path) }
 
 // getAs sends a GET request with a login, or without one if user is nil.
 func (n *node) getAs(user *url.Userinfo, path string) ([]byte, error) {
 	web, base := *httpClient, url.URL{Scheme: "http", User: user, Host: n.addr.http}
 	if n.https != nil {
 		base.Scheme = "https"
-		web.Transport = &http.Transport{DisableKeepAlives: true, TLSClientConfig: n.https}
 	}
+	web.Transport = &http.Transport{DisableKeepAlives: true, TLSClientConfig: n.https, DialContext: n.host.dial}
 	_, body, err := proctest.Request(&web, http.MethodGet, base.String()+path, "")
 	return body, err
 }

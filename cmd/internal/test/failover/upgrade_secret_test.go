@@ -162,7 +162,8 @@ func TestUpgradeAdoptsASecretAndALogin(t *testing.T) {
 		if err == nil {
 			err = conn.Close(ctx)
 		}
-		if cancel(); !errors.Is(err, client.ErrAccessRefused) {
+		cancel()
+		if !errors.Is(err, client.ErrAccessRefused) {
 			t.Errorf("a client without a login got %v from %s, want a refusal", err, n.id)
 		}
 	}
