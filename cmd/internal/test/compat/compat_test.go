@@ -29,23 +29,30 @@ func TestFixturesOpenWithAllState(t *testing.T) {
 	if *binaryFlag != "" || *nameFlag != "" {
 		addFixture(t, *binaryFlag, *nameFlag)
 	}
-	fixtures, err := os.ReadDir("testdata")
-	check(t, err)
-	for _, fixture := range fixtures {
-		if !fixture.IsDir() {
-			continue
-		}
+	for i, name := range fixtureNames(t) {
 		selected := scaled(variants[:1], variants)
-		if fixture.Name() == *nameFlag || fixture.Name() == fixtures[0].Name() {
+		if name == *nameFlag || i == 0 {
 			selected = variants
 		}
 		for _, v := range selected {
-			t.Run(fixture.Name()+"/"+v.name, func(t *testing.T) {
+			t.Run(name+"/"+v.name, func(t *testing.T) {
 				t.Parallel()
-				synctest.Test(t, func(t *testing.T) { testFixture(t, fixture.Name(), v) })
+				synctest.Test(t, func(t *testing.T) { testFixture(t, name, v) })
 			})
 		}
 	}
+}
+
+// fixtureNames begins with the first release.
+func fixtureNames(t *testing.T) (names []string) {
+	entries, err := os.ReadDir("testdata")
+	check(t, err)
+	for _, entry := range entries {
+		if entry.IsDir() {
+			names = append(names, entry.Name())
+		}
+	}
+	return names
 }
 
 // readFixture unpacks a fixture into a temporary directory.

@@ -32,8 +32,8 @@ func (v variant) path(fixture string) string {
 	return filepath.Join("testdata", fixture, v.name+".tar.gz")
 }
 
-// addFixture uses a Warren binary to write all data directories of a new fixture. It never replaces
-// an existing fixture.
+// addFixture uses a Warren binary to write all parts of a new fixture. It never replaces an
+// existing fixture.
 func addFixture(t *testing.T, binary, name string) {
 	if !filepath.IsAbs(binary) || name != filepath.Base(name) {
 		t.Fatal("adding a fixture needs -binary with an absolute path and -name with a directory name")
@@ -43,7 +43,7 @@ func addFixture(t *testing.T, binary, name string) {
 		t.Fatalf("%s already exists", dir)
 	}
 	archives := map[variant][]byte{}
-	for _, v := range variants {
+	for _, v := range append(slices.Clone(variants), copies) {
 		archives[v] = generate(t, binary, v)
 	}
 	check(t, os.MkdirAll(dir, 0o755))
@@ -91,6 +91,10 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	early.consume("auto-delete")
 	amend(early, "f")
 	r.Checkpoints = append(r.Checkpoints, takeCheckpoint(early, "restart"))
+	fixture, finishCopies := t.TempDir(), func() {}
+	if v == copies {
+		finishCopies = startCopies(t, binary, w.endpoint, fixture)
+	}
 	late := w.connect(lateVhost)
 	for _, step := range scenario {
 		step.write(late)
@@ -109,6 +113,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	r.Checkpoints = slices.DeleteFunc(r.Checkpoints, func(c checkpoint) bool { return c.Index+1000 < idle.Index })
 	status, err := late.conn.ClusterStatus(late.ctx)
 	check(t, err)
+	finishCopies()
 	w.kill()
 	r.ClusterID, r.Written = status.ClusterID, time.Now().UTC()
 	if w.snapshotIndex() != r.SnapshotIndex {
@@ -119,8 +124,9 @@ func generate(t *testing.T, binary string, v variant) []byte {
 		w.expectFiles("shared-*.messages", "0*.messages", "segment-*.bodies")
 	}
 
-	fixture := t.TempDir()
-	check(t, os.Rename(unpack(t, pack(t, w.dir)), filepath.Join(fixture, dataDir)))
+	if v != copies {
+		check(t, os.Rename(unpack(t, pack(t, w.dir)), filepath.Join(fixture, dataDir)))
+	}
 	check(t, w.nodes.StartAll())
 	r.Objects = observe(t, w.endpoint)
 	encoded, err := json.MarshalIndent(r, "", "\t")

@@ -174,7 +174,7 @@ func checkMQTTTimersFired(s *session) {
 func TestMQTTIsRefusedUntilTheUpgrade(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		root, r := readFixture(t, "level-12", variants[0])
+		root, r := readFixture(t, "level-7", variants[0])
 		time.Sleep(time.Until(r.Written.Add(time.Minute)))
 		dir := filepath.Join(root, dataDir)
 		n := open(t, dir, variants[0], func(c *server.Config) { c.Cluster.MaxFeatureLevel = new(uint16(fsm.LevelMQTT - 1)) })

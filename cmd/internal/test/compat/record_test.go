@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -45,6 +46,15 @@ func (o objects) add(name string, values table) {
 	o[name] = fields{}
 	for field, value := range values {
 		o[name][field] = fmt.Sprint(value)
+	}
+}
+
+// omitHeldExpiry removes the times that the hold of a restore or a recovery postpones.
+func (o objects) omitHeldExpiry() {
+	for name, fields := range o {
+		if strings.Contains(name, "/aging ") || strings.Contains(name, "/held-stream ") {
+			delete(fields, "expires")
+		}
 	}
 }
 

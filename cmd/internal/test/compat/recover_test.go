@@ -85,6 +85,7 @@ func (s *survivor) expectAllState(v variant) {
 		<-time.After(time.Until(s.Written.Add(time.Minute)))
 		n := open(t, s.dir, v)
 		n.serve()
+		s.Objects.omitHeldExpiry()
 		observe(t, n.endpoint).expect(t, "after the recovery", s.Objects)
 		if _, seen := n.Broker().Self(); seen != s.ClusterID || n.Node().ClusterID() == s.ClusterID || n.Node().Quarantined() {
 			t.Errorf("clients see cluster %s and nodes %s, want %s only for clients; quarantined: %t",
@@ -114,7 +115,7 @@ func TestFirstReleaseFixturesCanBeRecovered(t *testing.T) {
 }
 
 func TestRecoverFindsOrRefusesTheDirectory(t *testing.T) {
-	s := newSurvivor(t, "level-3", variants[0])
+	s := newSurvivor(t, "level-7", variants[0])
 	beside := func(name string) string { return filepath.Join(filepath.Dir(s.dir), name) }
 	check(t, os.Mkdir(beside("empty"), 0o755))
 	check(t, os.WriteFile(beside("good.toml"), fmt.Appendf(nil, "data-dir = %q\ntls-dir = 'missing'\n", s.dir), 0o644))
@@ -147,7 +148,7 @@ func TestRecoverReportsCorruption(t *testing.T) {
 		return names
 	}
 	t.Run("missing message file", func(t *testing.T) {
-		s := newSurvivor(t, "level-3", variants[0])
+		s := newSurvivor(t, "level-7", variants[0])
 		check(t, os.Remove(messageFiles(s, fmt.Sprintf("*-%d-*-*", s.SnapshotIndex))[0]))
 		if out := s.expectRecover(0, recovered, "--data-dir", s.dir, "--yes"); !strings.Contains(out, "the file is missing") {
 			t.Errorf("the file is not reported:\n%s", out)
@@ -155,21 +156,21 @@ func TestRecoverReportsCorruption(t *testing.T) {
 		s.expectAllState(variants[0])
 	})
 	t.Run("no intact snapshot", func(t *testing.T) {
-		s := newSurvivor(t, "level-3", variants[0])
+		s := newSurvivor(t, "level-7", variants[0])
 		for _, name := range append(messageFiles(s, "*"), filepath.Join(s.dir, "log")) {
 			check(t, os.RemoveAll(name))
 		}
 		s.expectRecover(1, "no usable data", "--data-dir", s.dir, "--yes")
 	})
 	t.Run("corrupt message", func(t *testing.T) {
-		s := newSurvivor(t, "level-3", variants[0])
+		s := newSurvivor(t, "level-7", variants[0])
 		for _, name := range messageFiles(s, fmt.Sprintf("*-%d-*-*", s.SnapshotIndex)) {
 			check(t, vfs.FlipBit(vfs.OS{}, name, 8*50))
 		}
 		s.expectRecover(0, "has a corrupt message", "--data-dir", s.dir, "--dry-run")
 	})
 	t.Run("corrupt bolt log", func(t *testing.T) {
-		s := newSurvivor(t, "level-3", variants[1])
+		s := newSurvivor(t, "level-7", variants[1])
 		check(t, os.Truncate(filepath.Join(s.dir, "log.db"), 20_000))
 		s.expectRecover(0, fmt.Sprintf("ALL changes after index %d are lost", s.SnapshotIndex), "--data-dir", s.dir, "--dry-run")
 		s.expectRecover(0, recovered, "--data-dir", s.dir, "--yes")

@@ -16,7 +16,7 @@ func TestRecoverKeepsTheOwner(t *testing.T) {
 		uid, gid = 61234, 61235
 	}
 	for _, v := range variants[:2] {
-		s := newSurvivor(t, "level-3", v)
+		s := newSurvivor(t, "level-7", v)
 		for _, name := range []string{"lock", "log", "log.db", "stable"} {
 			check(t, os.RemoveAll(filepath.Join(s.dir, name)))
 		}

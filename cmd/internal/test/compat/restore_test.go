@@ -3,18 +3,20 @@ package compat
 import (
 	"bytes"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/warrenmq/warren/cmd/internal/remote/archive"
+	"github.com/warrenmq/warren/cmd/internal/remote/objstore"
 	"github.com/warrenmq/warren/fsm"
-	"github.com/warrenmq/warren/protocol/backupfile"
 )
 
 // writeRestore uses the commands of feature levels 4, 18 and 21: it restores a backup of another
@@ -53,55 +55,67 @@ func checkRestoredBodies(t *testing.T, n *node, level uint16) {
 	}
 }
 
-// TestFixturesCanBeRestored backs up each fixture at its own feature level and restores it into a new
-// node. After a restart, that node must behave like the upgraded fixture.
-func TestFixturesCanBeRestored(t *testing.T) {
-	fixtures, err := os.ReadDir("testdata")
-	check(t, err)
-	for _, fixture := range fixtures {
-		if fixture.IsDir() {
-			t.Run(fixture.Name(), func(t *testing.T) {
-				t.Parallel()
-				synctest.Test(t, func(t *testing.T) { testRestore(t, fixture.Name(), variants[0]) })
-			})
+// TestCopiesCanBeRestored restores the backup and the archive of each fixture into a new node. After a
+// restart, that node must behave like the upgraded data directory.
+func TestCopiesCanBeRestored(t *testing.T) {
+	const levelBackups, levelArchives = 4, 19
+	for _, name := range fixtureNames(t) {
+		level := 0 // of the first release
+		_, _ = fmt.Sscanf(name, "level-%d", &level)
+		for kind, c := range map[string]struct {
+			since int
+			read  func(t *testing.T, root string) []byte
+		}{"backup": {levelBackups, readBackup}, "archive": {levelArchives, replayArchive}} {
+			if level >= c.since {
+				t.Run(name+"/"+kind, func(t *testing.T) {
+					t.Parallel()
+					root, r := readFixture(t, name, copies)
+					backup := c.read(t, root)
+					synctest.Test(t, func(t *testing.T) { testRestore(t, backup, r, uint16(level)) })
+				})
+			}
 		}
 	}
 }
 
-func testRestore(t *testing.T, name string, v variant) {
-	root, r := readFixture(t, name, v)
-	time.Sleep(time.Until(r.Written.Add(time.Minute)))
-	n := open(t, filepath.Join(root, dataDir), v)
-	checkReplay(t, n, r)
-	level := n.Machine().FeatureLevel()
-	var export, file bytes.Buffer
-	var index uint64
-	check(t, n.Machine().ExportIntact(func(h fsm.ExportHead) (io.Writer, error) {
-		index = h.Index
-		return &export, nil
-	}))
-	n.stop()
-	w, err := backupfile.NewWriter(&file, backupfile.Header{Index: index, FeatureLevel: level, ExportBytes: uint64(export.Len())})
+func readBackup(t *testing.T, root string) []byte {
+	backup, err := os.ReadFile(filepath.Join(root, backupFile))
 	check(t, err)
-	_, err = export.WriteTo(w)
-	check(t, err)
-	check(t, w.Close())
+	return backup
+}
 
+// replayArchive verifies an archive, and returns a backup of its newest point.
+func replayArchive(t *testing.T, root string) []byte {
+	r := archive.Reader{Store: objstore.Dir(filepath.Join(root, archiveDir)), WorkDir: t.TempDir()}
+	chains, err := archive.List(t.Context(), r.Store, "")
+	check(t, err)
+	report, err := r.Verify(t.Context(), chains)
+	check(t, errors.Join(err, report.Failure))
+	if len(report.Problems) > 0 || report.LogObjects == 0 || report.Hashes == 0 {
+		t.Fatalf("got %+v, want log objects and matching hashes without problems", report)
+	}
+	state, err := r.Restore(t.Context(), archive.Target{})
+	check(t, err)
+	defer state.Close()
+	var backup bytes.Buffer
+	check(t, state.WriteBackup(&backup, nil))
+	return backup.Bytes()
+}
+
+func testRestore(t *testing.T, backup []byte, r record, level uint16) {
+	v := variants[0]
+	time.Sleep(time.Until(r.Written.Add(time.Minute)))
 	dir := t.TempDir()
-	n = open(t, dir, v)
+	n := open(t, dir, v)
 	n.serve()
 	await(t, "a leader", func() bool { return n.Broker().Where().Serving })
-	n.restore(t, &file)
+	n.restore(t, bytes.NewReader(backup))
 	n.stop()
 
 	time.Sleep(time.Until(r.Written.Add(50 * time.Minute)))
 	n = open(t, dir, v)
 	n.serve()
-	for name, fields := range r.Objects {
-		if strings.Contains(name, "/aging ") || strings.Contains(name, "/held-stream ") { // the hold postpones their end
-			delete(fields, "expires")
-		}
-	}
+	r.Objects.omitHeldExpiry()
 	observe(t, n.endpoint).expect(t, "after a restore", r.Objects)
 	n.inEachVhost(t, func(s *session) { checkContents(s, level) })
 	n.inEachVhost(t, checkRouting, checkDeliveries, checkLimits, checkDeduplication, checkPendingDeadLetter, checkTimersPending)
