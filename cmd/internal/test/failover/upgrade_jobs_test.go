@@ -22,7 +22,7 @@ const dueTolerance = 100 * time.Millisecond
 
 // competingPolicies select the queues "displacing" and "displaced" twice. If the policy with the
 // lower priority took effect, the first would lose its backlog, and the second would schedule new
-// messages.
+// messages. That is correct only for a release that combines policies.
 var competingPolicies = []client.Policy{
 	{Name: "jobs", Pattern: "^(jobs|displacing)$", Priority: 2, Definition: map[string]any{"deliver-at-header": "eta"}},
 	{Name: "short", Pattern: "^displacing$", Priority: 1, Definition: map[string]any{"message-ttl": 1, "max-length": 1}},
@@ -172,13 +172,20 @@ func (s *scheduledJobs) verify() {
 		return nil
 	})
 	s.growBacklogs()
-	for _, queue := range []string{"displacing", "displaced"} {
-		if got := s.Depth(queue); got != 4 {
-			s.t.Errorf("queue %s has %d ready messages, want 4", queue, got)
-		}
+	ready, waiting := 4, 0
+	if *releasedLevel >= fsm.LevelCombinedPolicies {
+		ready, waiting = 0, 4
 	}
-	if got := s.Leader().Metric("warren_delayed_messages"); got != 0 {
-		s.t.Errorf("%.0f jobs still wait, although they were replaced or cancelled", got)
+	for _, queue := range []string{"displacing", "displaced"} {
+		await(s.t, minTimeout, "the backlog of "+queue, func() error {
+			if got := s.Depth(queue); int(got) != ready {
+				return fmt.Errorf("it has %d ready messages, want %d", got, ready)
+			}
+			return nil
+		})
+	}
+	if got := s.Leader().Metric("warren_delayed_messages"); int(got) != waiting {
+		s.t.Errorf("%.0f jobs wait after the replacements and cancellations, want %d", got, waiting)
 	}
 	if got := s.readSettings(); !maps.Equal(got, s.settings) {
 		s.t.Errorf("the upgrade changed the settings of queues:\nbefore: %v\nafter: %v", s.settings, got)
