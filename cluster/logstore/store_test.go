@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -18,7 +19,8 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func entry(index uint64, size int) *raft.Log {
-	return &raft.Log{Index: index, Term: index/10 + 1, Data: bytes.Repeat([]byte{byte(index)}, size), Extensions: []byte{byte(index)}}
+	return &raft.Log{Index: index, Term: index/10 + 1, Data: bytes.Repeat([]byte{byte(index)}, size), Extensions: []byte{byte(index)},
+		AppendedAt: time.Unix(int64(index), 0)}
 }
 
 func entries(from, to uint64, size int) []*raft.Log {
@@ -104,18 +106,21 @@ func TestConformance(t *testing.T) {
 // TestRule17CrashAfterEveryCall fails each file system call in turn and then cuts the power. The
 // log must keep every acknowledged entry and contain none that was not written.
 func TestRule17CrashAfterEveryCall(t *testing.T) {
-	t.Run("all later calls fail", func(t *testing.T) { crashEverywhere(t, vfs.Rule{Count: -1}) })
-	t.Run("one call fails", func(t *testing.T) { crashEverywhere(t, vfs.Rule{}) })
-	t.Run("short write", func(t *testing.T) { crashEverywhere(t, vfs.Rule{Short: 700}) })
+	t.Run("all later calls fail", func(t *testing.T) { crashEverywhere(t, vfs.Rule{Count: -1}, 0) })
+	t.Run("one call fails", func(t *testing.T) { crashEverywhere(t, vfs.Rule{}, 0) })
+	t.Run("short write", func(t *testing.T) { crashEverywhere(t, vfs.Rule{Short: 700}, 0) })
+	t.Run("segments end by age", func(t *testing.T) { crashEverywhere(t, vfs.Rule{}, 3*time.Second) })
 }
 
-func crashEverywhere(t *testing.T, rule vfs.Rule) {
+func crashEverywhere(t *testing.T, rule vfs.Rule, span time.Duration) {
 	for call := 1; ; call++ {
 		rule.Nth = call
 		mem := vfs.NewMem()
 		faulty := vfs.Faulty(mem, rule)
 		done := 0
-		s, err := Open(smallOptions(faulty))
+		opt := smallOptions(faulty)
+		opt.SegmentSpan = span
+		s, err := Open(opt)
 		if err == nil {
 			for _, step := range script {
 				if err = step.do(s); err != nil {
