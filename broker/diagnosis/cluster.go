@@ -78,6 +78,9 @@ func (c Cluster) judgeMember(m native.MemberStatus) Result {
 	case trouble != "":
 		return Found(Peers, "%s", trouble).As(Warn, "keep the other nodes running until it has recovered; see its log")
 	}
+	if strings.HasSuffix(m.Raft, ":0") {
+		return Found(Peers, "%s, without ports for other nodes", m.State)
+	}
 	return Found(Peers, "%s at %s with a lag of %d", m.State, m.Raft, c.Status.Lag(m))
 }
 

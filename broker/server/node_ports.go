@@ -75,7 +75,7 @@ func refuseNodePorts(advice string) error {
 	return &exitError{exitSettings, errors.New(advice + `
 
 The data directory is unchanged. A service takes these settings in its file, as in
-cluster-tls = "off". See docs/secure/tls-nodes.md.`)}
+cluster-secret-file = "FILE". See docs/secure/tls-nodes.md.`)}
 }
 
 // The advice uses variables, because they can be pasted whatever command starts the node.
