@@ -25,8 +25,8 @@ func (s *Session) grantAccess(id *auth.Identity) error {
 	return nil
 }
 
-// accessChanged refreshes the sessions of the named users, and those of anonymous clients if their
-// mode has changed. It delays the results of all clients, so it leaves other sessions alone.
+// accessChanged refreshes the sessions of the named users, and with those of guest the anonymous
+// ones. It delays the results of all clients, so it leaves other sessions alone.
 func (l *leadership) accessChanged(users []string) {
 	l.control.changes.Add(1)
 	l.notifyParameters()
@@ -34,8 +34,7 @@ func (l *leadership) accessChanged(users []string) {
 	for _, name := range users {
 		changed[name] = true
 	}
-	mode := l.control.users.Anonymous()
-	changed[""], l.anonymous = mode != l.anonymous, mode
+	changed[""] = changed[auth.Guest]
 	shadowed := auth.ShadowedBy(users)
 	var affected []*Session
 	l.mu.Lock()

@@ -8,20 +8,22 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/auth/usercheck"
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
+	"github.com/warrenmq/warren/broker/internal/internode/defaultlogin"
 	"github.com/warrenmq/warren/broker/internal/stats/census"
 	"github.com/warrenmq/warren/fsm"
 )
 
 // accessControl checks logins and users on any node. It outlives leaderships.
 type accessControl struct {
-	users       *auth.Directory
-	logins      *auth.Authenticator
-	open        *auth.OpenLogins // nil without a provider of logins
-	audit       *auth.Audit
-	totals      *census.Totals
-	node        Node               // nil before Broker.Attach
-	checker     *usercheck.Checker // nil unless the node can be left behind
-	reportLogin func(*auth.Login, *auth.Identity, *auth.LoginError)
+	users        *auth.Directory
+	logins       *auth.Authenticator
+	open         *auth.OpenLogins // nil without a provider of logins
+	audit        *auth.Audit
+	totals       *census.Totals
+	node         Node                 // nil before Broker.Attach
+	checker      *usercheck.Checker   // nil unless the node can be left behind
+	defaultLogin *defaultlogin.Storer // nil before Broker.Attach
+	reportLogin  func(*auth.Login, *auth.Identity, *auth.LoginError)
 
 	settings                        auth.Settings
 	statusLogin, keepRevokedShovels bool          // see Config

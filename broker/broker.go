@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/internode/defaultlogin"
 	"github.com/warrenmq/warren/broker/internal/internode/historysync"
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
 	"github.com/warrenmq/warren/broker/internal/internode/repair"
@@ -84,7 +85,8 @@ type Config struct {
 	ConsumerTimeout time.Duration
 	Defaults        Defaults
 	// DefaultUser and DefaultPassword define an administrator with full access to every vhost, until
-	// that user is changed or deleted through the API. Both default to "guest".
+	// that user is changed or deleted through the API. The cluster stores them when a password is first
+	// given, or a new one. An empty field keeps the stored value, which is "guest" at first.
 	DefaultUser, DefaultPassword string
 	// LoopbackUsers may only log in from a loopback address. Nil means "guest"; an empty list
 	// restricts no user.
@@ -94,12 +96,12 @@ type Config struct {
 	// anonymous login is one that would otherwise count as guest's. "guest-password" is the
 	// password guest over HTTP and the native protocol.
 	RefusedLogins []string
-	// Anonymous is where clients may connect from without a login: "any", "loopback" or "none". If
-	// it is "", a cluster that was formed with access control and has a DefaultPassword uses
-	// "loopback", and "none" once it has another user. Other clusters use "any".
+	// Anonymous is where clients have full access without a login: "any", "loopback" or "none". If it
+	// is "", those on a node's own host have the rights of the login guest with the password guest.
 	Anonymous string
-	// StatusLogin restricts metrics and the cluster's state to users with the monitoring tag.
-	StatusLogin bool
+	// By default, other hosts need a login for the cluster's state, and the monitoring tag for metrics.
+	// StatusLogin requires that tag for both from every client, and StatusOpen requires nothing.
+	StatusLogin, StatusOpen bool
 	// EventsWithoutTag lets users without the monitoring tag bind to the event exchange.
 	EventsWithoutTag bool
 	// KeepRevokedShovels only reports a shovel or a federation link whose stored user, who set it, is
@@ -187,9 +189,6 @@ func New(c Config) *Broker {
 	if c.MaxSockets <= 0 {
 		c.MaxSockets = fairshare.Scale(defaultSockets, c.Watermarks.Budget)
 	}
-	if c.DefaultUser == "" && c.DefaultPassword == "" {
-		c.DefaultUser, c.DefaultPassword = auth.Guest, auth.Guest
-	}
 	if c.Defaults.NewVhost == nil {
 		c.Defaults.NewVhost = func(string) []Change { return nil }
 	}
@@ -238,6 +237,9 @@ func (b *Broker) Attach(node Node, machine *fsm.Machine) {
 	b.clock.Attach(machine.FeatureLevel)
 	b.wallClocks.Attach(node, &b.clock)
 	b.control.attach(node, machine)
+	b.control.defaultLogin = &defaultlogin.Storer{Node: node, Users: b.control.users, FeatureLevel: machine.FeatureLevel,
+		Propose: b.propose, Logger: b.log}
+	b.control.defaultLogin.Serve()
 	b.repairer.Attach(node, machine)
 	historysync.Serve(node, &b.stats.history)
 	b.flow.SetHoldings(b.holdings)
@@ -276,6 +278,9 @@ func (b *Broker) Applied(a fsm.Applied) (kept bool) {
 func (b *Broker) Run(ctx context.Context) {
 	var background sync.WaitGroup
 	defer background.Wait()
+	if b.control.settings.SetsDefaultLogin() {
+		background.Go(func() { b.control.defaultLogin.Run(ctx) })
+	}
 	background.Go(func() { b.repairer.Run(ctx) })
 	background.Go(func() { b.flow.WatchWatermarks(ctx) })
 	background.Go(func() { b.flow.ReportAlarms(ctx) })

@@ -77,21 +77,12 @@ func (i *Importer) User() string {
 	return i.user.Name
 }
 
-// DefaultLogin is the default user as the node's settings define it.
-type DefaultLogin struct {
-	Name, Password string
-	Active         bool // the user has not been adopted, so it takes the place of a stored one
-}
-
-// DefaultLogin returns the default user's settings.
-func (i *Importer) DefaultLogin() DefaultLogin {
-	name, active := i.control.users.DefaultUser()
-	return DefaultLogin{Name: name, Password: i.control.settings.DefaultPassword, Active: active}
-}
+// DefaultLogin returns the default user's name and password.
+func (i *Importer) DefaultLogin() auth.DefaultLogin { return i.control.users.DefaultLogin() }
 
 // Adoption returns the command that turns the default user into a stored user, or nil if it is one.
 func (i *Importer) Adoption(ctx context.Context) (*fsm.AdoptDefaultUser, error) {
-	return i.control.users.Adopt(ctx, i.control.settings.DefaultUser)
+	return i.control.users.Adopt(ctx, i.control.users.DefaultName())
 }
 
 // Check returns the error that PutUser gives for an invalid password.

@@ -30,7 +30,7 @@ type Inspection struct {
 
 func (b *Broker) newInspection(l *leadership, viewer *auth.Principal) *Inspection {
 	return &Inspection{leadership: l, machine: b.machine, clock: &b.clock, sampler: l.sampler, logStats: &b.stats.log,
-		nodeStats: b, defaultUser: b.config.DefaultUser, viewer: viewer}
+		nodeStats: b, defaultUser: b.control.users.DefaultName(), viewer: viewer}
 }
 
 // Inspect verifies that this node is still the leader and returns an Inspection that sees
@@ -91,8 +91,8 @@ func (i *Inspection) Err() error {
 // Viewer returns the user whose view this is.
 func (i *Inspection) Viewer() *auth.Principal { return i.viewer }
 
-// IsDefaultUserName reports whether name is Config.DefaultUser, even if that user has been changed
-// or deleted. It is false for all viewers but administrators.
+// IsDefaultUserName reports whether name is that of the default user, even if that user has been
+// changed or deleted. It is false for all viewers but administrators.
 func (i *Inspection) IsDefaultUserName(name string) bool {
 	return i.viewer.Is(auth.Administrator) && name == i.defaultUser
 }

@@ -75,8 +75,7 @@ type leadership struct {
 	sessions    map[fsm.Session]*Session        // guarded by mu
 	lastSession uint64                          // the last session number; guarded by mu
 
-	anonymous string                        // the mode of anonymous access that accessChanged last saw
-	revoked   atomic.Pointer[chan struct{}] // closed when the last revokeLater has finished
+	revoked atomic.Pointer[chan struct{}] // closed when the last revokeLater has finished
 
 	vhostSettings chan struct{} // see lockVhostSettings
 
@@ -198,6 +197,7 @@ func (l *leadership) begin(ctx context.Context, prepare prepareFunc) error {
 	if err != nil {
 		return err
 	}
+	l.control.defaultLogin.StoreAsLeader(ctx, l.system.Call)
 	sessions, err := l.collectSessions(ctx, records)
 	if err != nil {
 		return fmt.Errorf("collect the sessions of other nodes: %w", err)

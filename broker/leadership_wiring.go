@@ -64,7 +64,7 @@ func (b *Broker) newLeadership(number uint64) *leadership {
 		NodeID: b.node.Self().NodeID, NodeName: b.NodeName, Dropped: &b.stats.eventsDropped})
 	l.reader = &browse.Reader{Machine: b.machine, Repairer: b.repairer, Outgoing: b.outgoing, Leadership: l.context}
 	l.duties = &term.Duties{Node: b.node, Machine: b.machine, Clock: &b.clock, WallClocks: &b.wallClocks, Logger: b.log,
-		Users: b.control.users, System: l.system, Levels: l.proposer.NewPriorityQueue(), Term: number, Began: l.began,
+		System: l.system, Levels: l.proposer.NewPriorityQueue(), Term: number, Began: l.began,
 		AbandonedAfter: b.config.AbandonedAfter, SmallestBudget: b.flow.SmallestBudget, StartLinks: l.startLinks}
 	l.auditor = &term.Auditor{Machine: b.machine, System: l.system, Every: b.config.AuditEvery, Suspect: b.repairer.Suspect}
 

@@ -68,17 +68,21 @@ func (b *Broker) PermitStatus(id *auth.Identity) error {
 	return b.control.permitStatus(id)
 }
 
-// AnonymousAccess returns the mode of Config.Anonymous that is in effect: "any", "loopback" or
-// "none". Without a setting, it can change while the node runs.
-func (b *Broker) AnonymousAccess() string { return b.control.users.Anonymous() }
+// StatusIsOpen reports whether other hosts may read metrics and the cluster's state without a login.
+func (b *Broker) StatusIsOpen() bool { return b.config.StatusOpen && !b.config.StatusLogin }
 
-// GuestExposed reports whether other hosts can log in as the default user with the password
-// "guest".
-func (b *Broker) GuestExposed() bool { return b.control.users.GuestExposed() }
+// AnonymousAccess returns Config.Anonymous.
+func (b *Broker) AnonymousAccess() string { return b.config.Anonymous }
 
-// AnonymousBypassesPasswords reports whether any client has full access without a login only because
-// Config.Anonymous is unset, although the password "guest" no longer gives that access.
-func (b *Broker) AnonymousBypassesPasswords() bool {
-	return b.config.Anonymous == "" && b.machine.ClusterID() != "" && b.control.replayed() &&
-		b.control.users.Anonymous() == auth.AnonymousAny && !b.control.users.HasGuestPassword()
+// GuestLogins reports whether guest or the default user can log in with the password "guest" on this
+// host, and from other hosts.
+func (b *Broker) GuestLogins() (local, remote bool) { return b.control.users.GuestLogins() }
+
+// propose applies a command that no client has asked for, if this node serves as the leader.
+func (b *Broker) propose(ctx context.Context, c fsm.Command) (fsm.Result, error) {
+	l := b.serving()
+	if l == nil {
+		return fsm.Result{}, proposer.NotLeaderError()
+	}
+	return l.system.Call(ctx, c)
 }

@@ -189,12 +189,16 @@ func (b *Broker) ReleaseLinks(ctx context.Context, as *Inspection, client Client
 	return err
 }
 
-// defaultUserOf returns the identity's name if the node's settings define that user, or else "".
+// defaultUserOf returns the name of the default user if the identity acts as that user, or else "".
 func (b *Broker) defaultUserOf(id *auth.Identity) string {
-	if id.IsToken() || !b.control.users.IsDefaultUser(id.Name) {
+	name := id.Name
+	if id.IsAnonymous() && b.config.Anonymous == "" {
+		name = auth.Guest
+	}
+	if id.IsToken() || !b.control.users.IsDefaultUser(name) {
 		return ""
 	}
-	return id.Name
+	return name
 }
 
 // checkRestoreSpace refuses messages that would raise this node's disk alarm.

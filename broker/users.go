@@ -28,7 +28,7 @@ type UserChange struct {
 // UserRow describes a user.
 type UserRow struct {
 	fsm.UserInfo
-	Default bool // the node's settings define the user, which therefore has no hash
+	Default bool // the row is that of the default user, whose hash is not shown
 }
 
 // The methods in this file need the administrator tag.
@@ -94,12 +94,14 @@ func (s *Session) changeUser(ctx context.Context, name string, c fsm.Command) (c
 	if err := cmp.Or(resultError(s.machine.CheckFeatureLevel(c)), resultError(s.machine.Check(c))); err != nil {
 		return false, err
 	}
-	adoption, err := s.control.users.Adopt(ctx, name)
-	if err == nil && adoption != nil {
-		_, err = s.submissions.Call(ctx, adoption)
-	}
-	if err != nil {
-		return false, err
+	for s.control.users.IsDefaultUser(name) { // again if a new login was stored meanwhile
+		adoption, err := s.control.users.Adopt(ctx, name)
+		if err == nil && adoption != nil {
+			_, err = s.submissions.Call(ctx, adoption)
+		}
+		if err != nil {
+			return false, err
+		}
 	}
 	defer s.leadership.auditRevocations(name, s.permit.Actor)()
 	r, err := s.submissions.Call(ctx, c)
@@ -117,7 +119,8 @@ func (s *Session) DeleteUser(ctx context.Context, name string) (err error) {
 		return err
 	}
 	_, err = s.changeUser(ctx, name, &fsm.DeleteUser{Name: name})
-	if mode := s.control.users.Anonymous(); err == nil && name == s.control.settings.DefaultUser && mode != auth.AnonymousNone {
+	if mode := s.control.users.Anonymous(); err == nil && name == s.control.users.DefaultName() &&
+		mode != "" && mode != auth.AnonymousNone {
 		s.log.Warn("the default user is deleted, but anonymous access remains; set --anonymous none", "anonymous", mode)
 	}
 	return err

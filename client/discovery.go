@@ -65,6 +65,9 @@ func (c *Connection) findLeader(ctx context.Context, last string) (*link, error)
 
 // finalError returns the error that ends the search for the leader, or nil to continue it.
 func (c *Connection) finalError(failed failedProbes, last string) error {
+	if _, responding := failed.followers(); responding && c.o.login.isAnonymous() && failed.refusesLogin() {
+		return nil // only the node on this host admits the client, and relays it once it knows the leader
+	}
 	if last == "" {
 		return failed.endsDial()
 	}

@@ -17,6 +17,8 @@ type login struct {
 	token     func(context.Context) (string, error) // if set, it supplies the secret
 }
 
+func (l login) isAnonymous() bool { return l.mechanism == "" || l.mechanism == "ANONYMOUS" }
+
 // WithCredentials authenticates with a user name and password (SASL PLAIN). By default the client
 // logs in anonymously.
 func WithCredentials(user, password string) Option {

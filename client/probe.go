@@ -84,6 +84,12 @@ func (all failedProbes) followers() (leaders []string, responding bool) {
 	return leaders, len(leaders) > 0
 }
 
+// refusesLogin reports whether the most informative error is a node's refusal of the login.
+func (all failedProbes) refusesLogin() bool {
+	err := all.cause()
+	return errors.Is(err, ErrAccessRefused) && !has[sessionRefusal](err)
+}
+
 // endsDial returns the error with which Dial fails at once, or nil if it should try again. A TLS
 // mismatch is not final while other nodes respond and do not name that node as their leader.
 func (all failedProbes) endsDial() error {

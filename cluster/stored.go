@@ -24,6 +24,9 @@ func ReadStored(files vfs.FS, dir string) (Stored, error) {
 	return Stored{files, dir, record}, err
 }
 
+// FeatureLevel returns the highest feature level that the node has recorded.
+func (s Stored) FeatureLevel() uint16 { return s.record.FeatureLevel }
+
 // Secured reports whether the node had credentials when it last opened its Raft and gossip ports.
 func (s Stored) Secured() bool { return s.record.Secured }
 

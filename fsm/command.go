@@ -215,6 +215,7 @@ const (
 	OpScaleLimits           = command.OpScaleLimits
 	OpPutConsoleKey         = command.OpPutConsoleKey
 	OpLogOut                = command.OpLogOut
+	OpSetDefaultLogin       = command.OpSetDefaultLogin
 	OpPreviewed             = command.OpPreviewed
 	OpSchedule              = command.OpSchedule
 	OpEnqueueScheduled      = command.OpEnqueueScheduled

@@ -37,11 +37,21 @@ func (c Cluster) Check(now time.Time) []Result {
 			if !strings.Contains(m.Short, "disk") || m.DiskStall != "" { // otherwise judgeMember reports it
 				own = append(own, judgeMemberDisk(m))
 			}
-			own = append(own, JudgeExposure(m.Warning))
+			own = append(own, JudgeExposure(m.Warning, c.openByDefault(m.ID)))
 		}
 		results = append(results, onNode(m.ID, own)...)
 	}
 	return results
+}
+
+// openByDefault returns what a member's figures say about its ports.
+func (c Cluster) openByDefault(id string) string {
+	for _, d := range c.Diagnostics {
+		if d.NodeID == id {
+			return d.OpenByDefault
+		}
+	}
+	return "none that the node warns of"
 }
 
 func onNode(id string, results []Result) []Result {

@@ -115,10 +115,16 @@ func judgeCertificate(c httpapi.Certificate, now time.Time) Result {
 	return r
 }
 
-// JudgeExposure judges a node's warning about its ports, which includes the remedies.
-func JudgeExposure(warning string) Result {
-	if warning == "" {
+// JudgeExposure judges a node's warning about its ports, which includes the remedies. expected names
+// the ports that are open by default.
+func JudgeExposure(warning, expected string) Result {
+	switch {
+	case warning == "" && expected == "":
 		return Found(Exposure, "none")
+	case warning == "":
+		return Found(Exposure, "%s", expected)
+	case expected != "":
+		warning += "; " + expected
 	}
 	return Found(Exposure, "%s", warning).As(Warn, "change the settings named here, or keep other hosts out with a firewall")
 }

@@ -16,13 +16,10 @@ import (
 type Access interface {
 	httpauth.Authenticator
 	StatusNeedsLogin() bool
+	StatusIsOpen() bool
 	PermitStatus(id *auth.Identity) error
+	Principal(id *auth.Identity) (*auth.Principal, error)
 	RemoveAs(ctx context.Context, id *auth.Identity, client broker.Client, nodeID string, force bool) error
-}
-
-// userResolver is an Access that knows the users' tags.
-type userResolver interface {
-	Principal(*auth.Identity) (*auth.Principal, error)
 }
 
 // requirement checks what a route requires of its client, and returns the login if it needs one.
@@ -30,30 +27,45 @@ type requirement func(r *http.Request) (*auth.Identity, *httpauth.Failure)
 
 func (*api) noLogin(*http.Request) (*auth.Identity, *httpauth.Failure) { return nil, nil }
 
-// statusLogin requires the monitoring tag if the node's settings restrict its status. It uses this
-// node's state, so it needs no leader.
+// statusLogin requires a login of other hosts, or what the node's settings require instead. It uses
+// this node's state, so it needs no leader.
 func (a *api) statusLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
-	if a.Access == nil || !a.Access.StatusNeedsLogin() {
+	if a.statusIsOpenTo(r) {
 		return nil, nil
 	}
 	return a.localLogin(r, a.Access.PermitStatus)
 }
 
+// metricsLogin is statusLogin, but a login must have the monitoring tag: metrics name every vhost.
+func (a *api) metricsLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
+	if a.statusIsOpenTo(r) {
+		return nil, nil
+	}
+	return a.localLogin(r, a.permitRole(auth.Monitoring))
+}
+
+func (a *api) statusIsOpenTo(r *http.Request) bool {
+	return a.Access == nil || a.Access.StatusIsOpen() || !a.Access.StatusNeedsLogin() && isFromOwnHost(r)
+}
+
 // administratorLogin requires the administrator tag, whatever the node's settings. It needs no leader either.
 func (a *api) administratorLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
-	if _, ok := a.Access.(userResolver); !ok {
+	if a.Access == nil {
 		return nil, &httpauth.Failure{Status: http.StatusServiceUnavailable, Code: "unavailable",
 			Reason: "this route needs an administrator, and this server has no users"}
 	}
-	return a.localLogin(r, a.permitAdministrator)
+	return a.localLogin(r, a.permitRole(auth.Administrator))
 }
 
-func (a *api) permitAdministrator(id *auth.Identity) error {
-	user, err := a.Access.(userResolver).Principal(id)
-	if err != nil {
-		return err
+// permitRole returns a check for localLogin.
+func (a *api) permitRole(role auth.Role) func(*auth.Identity) error {
+	return func(id *auth.Identity) error {
+		user, err := a.Access.Principal(id)
+		if err != nil {
+			return err
+		}
+		return cmp.Or(a.Access.PermitStatus(id), permit.Require(user, role))
 	}
-	return cmp.Or(permit.Require(user, auth.Administrator), a.Access.PermitStatus(id))
 }
 
 // localLogin logs the client in, and checks its user on this node's state.
@@ -77,12 +89,11 @@ func (a *api) monitors(r *http.Request) bool {
 	if a.Access == nil || a.Access.StatusNeedsLogin() {
 		return true
 	}
-	users, ok := a.Access.(userResolver)
 	id, failure := httpauth.Login(a.Access, r)
-	if !ok || failure != nil {
+	if failure != nil {
 		return false
 	}
-	user, err := users.Principal(id)
+	user, err := a.Access.Principal(id)
 	return err == nil && user.Is(auth.Monitoring)
 }
 

@@ -152,7 +152,7 @@ func (w *world) tryRoutes(t *testing.T, c caller, node *nodetest.Node, statusLog
 			want = 204
 		case e.class == host:
 			want = 401
-		case e.class == status && statusLogin && !c.monitors:
+		case e.class == status && statusLogin && !c.monitors, e.class == status && c.host == remote && path != "/":
 			want = 401
 		case e.class == admin && !strings.HasPrefix(c.user, "administrator-"):
 			want = 401
@@ -272,13 +272,11 @@ func TestRemoveRunningMember(t *testing.T) {
 }
 
 func TestRemoveStoppedMemberAnonymously(t *testing.T) {
-	inWorld(t, "", false, func(t *testing.T, w *world) {
+	inWorld(t, "loopback", false, func(t *testing.T, w *world) {
 		path := members + w.followers[0].ID
 		w.followers[0].Stop()
 		w.Client(remote, w.leader).Expect("DELETE", path, "", 401, "log in as a user")
 		w.Client(local, w.leader).Expect("DELETE", path, "", 204, "")
-		w.root.PutUser("first", "")
-		w.Client(local, w.leader).Expect("DELETE", members+w.followers[1].ID+"?force=true", "", 401, "disabled")
 		if w.size() != 2 {
 			t.Errorf("%d members are left, want 2", w.size())
 		}

@@ -11,18 +11,19 @@ import (
 )
 
 // console serves the console's page. For clients other than browsers, such as curl, the page also
-// holds the status report.
-func (a *api) console(w http.ResponseWriter, r *http.Request) {
+// holds the status report if they may read it.
+func (a *api) console(w http.ResponseWriter, r *http.Request, id *auth.Identity) {
 	var report strings.Builder
-	if !a.OpenConsole && !fromBrowser(r) {
+	if !a.OpenConsole && !fromBrowser(r) && (id != nil || a.statusIsOpenTo(r)) {
 		_ = statusTemplate.ExecuteTemplate(&report, "report", a.statusPage(r)) // cannot fail
 	}
 	webui.WritePage(w, template.HTML(report.String()))
 }
 
-// consoleLogin admits every browser, whose page holds no data and shows the login form.
+// consoleLogin admits every browser, whose page holds no data and shows the login form. Uptime
+// monitors get that page too, unless the node's settings require a login.
 func (a *api) consoleLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
-	if a.OpenConsole || fromBrowser(r) {
+	if a.OpenConsole || fromBrowser(r) || a.Access == nil || !a.Access.StatusNeedsLogin() {
 		return nil, nil
 	}
 	return a.statusLogin(r)

@@ -23,6 +23,8 @@ type Diagnostics struct {
 	LastMinute *Delays `json:"last_minute,omitempty"`
 	// DifferentSettings names the access settings in which the node differs from the responding one.
 	DifferentSettings []string `json:"different_settings,omitempty"`
+	// OpenByDefault names the ports that are expected to need no credentials. The status warns of others.
+	OpenByDefault string `json:"open_by_default,omitempty"`
 	// Problems lists what only this node can observe, such as requests that wait for a shared resource.
 	Problems []Problem `json:"problems,omitempty"`
 }

@@ -61,11 +61,11 @@ func (a *api) problems(w http.ResponseWriter, r *http.Request) {
 type nameFilter func(text string) string
 
 // nameFilter returns the filter for r's client. Without the monitoring tag, it sees no users, and
-// objects only if the metrics name them too.
+// objects only if it may read metrics that name them too.
 func (a *api) nameFilter(r *http.Request) nameFilter {
 	monitors := sync.OnceValue(func() bool { return a.monitors(r) })
 	return func(text string) string {
-		if hidden := nodeinfo.HideNames(text, a.Metrics.MaxObjects > 0); hidden != text && !monitors() {
+		if hidden := nodeinfo.HideNames(text, a.Metrics.MaxObjects > 0 && a.statusIsOpenTo(r)); hidden != text && !monitors() {
 			return hidden
 		}
 		return text

@@ -11,7 +11,7 @@ import (
 
 func TestASurvivorExplainsTheOutage(t *testing.T) {
 	inWorld(t, "loopback", false, func(t *testing.T, w *world) {
-		client := w.Client(remote, w.followers[0])
+		client := w.Client(local, w.followers[0])
 		// Other problems, such as the limit on open files, depend on the host.
 		memberProblems := func() []httpapi.Problem {
 			var got httpapi.Problems

@@ -107,7 +107,7 @@ func (a *api) serveProfile(w http.ResponseWriter, r *http.Request, id *auth.Iden
 	case err != nil: // a client that has left does not read this
 		http.Error(w, "the node is shutting down", http.StatusServiceUnavailable)
 	default:
-		if err := a.permitAdministrator(id); err != nil { // the user may have lost the tag meanwhile
+		if err := a.permitRole(auth.Administrator)(id); err != nil { // the user may have lost the tag meanwhile
 			writeFailure(w, refused(err))
 			return
 		}

@@ -1,12 +1,11 @@
 package httpapi
 
 import (
-	"net"
 	"net/http"
-	"net/netip"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
+	"github.com/warrenmq/warren/broker/internal/socket/netio"
 )
 
 // hostLogin requires the administrator tag, except from a client on the node's own host, which only
@@ -18,15 +17,8 @@ func (a *api) hostLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
 	return a.administratorLogin(r)
 }
 
-func isFromOwnHost(r *http.Request) bool {
-	local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
-	if !ok || r.Header.Get("Forwarded")+r.Header.Get("X-Forwarded-For")+r.Header.Get("X-Real-Ip") != "" {
-		return false
-	}
-	to, _ := netip.ParseAddrPort(local.String())
-	from, err := netip.ParseAddrPort(r.RemoteAddr)
-	return err == nil && (from.Addr().IsLoopback() || from.Addr() == to.Addr())
-}
+// isFromOwnHost relies on the listener, which gives a request through a proxy no local address.
+func isFromOwnHost(r *http.Request) bool { return netio.IsOwnHost(r.RemoteAddr, netio.DialledAddr(r)) }
 
 // announceStop lets this node's stop guard tell the guards of the other nodes about itself.
 func (a *api) announceStop(w http.ResponseWriter, r *http.Request) {

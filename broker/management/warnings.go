@@ -32,7 +32,7 @@ func (c *call) declared(v fsm.VhostInfo, arguments []byte) diagnosis.Declaration
 
 // warnIfAnonymousRemains follows the deletion of a user.
 func (c *call) warnIfAnonymousRemains(user string) {
-	if mode := c.Broker.AnonymousAccess(); mode != "none" && c.inspection.IsDefaultUserName(user) {
+	if mode := c.Broker.AnonymousAccess(); mode != "" && mode != "none" && c.inspection.IsDefaultUserName(user) {
 		c.warn("anonymous access remains (--anonymous " + mode + "); set --anonymous none")
 	}
 }

@@ -15,13 +15,22 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
+// NativeRules says which native clients a follower forwards although they have not asked for it.
+type NativeRules struct {
+	// HiddenLeader returns the leader's server ID if no client can reach it, or else "".
+	HiddenLeader func() string
+	// NeedsOwnHost reports whether the leader would refuse a client of this node's host after a redirect,
+	// because its login is valid only on the host that it has dialled.
+	NeedsOwnHost func(*native.Hello) bool
+}
+
 // ServeNative accepts native clients until l is closed. It forwards the bytes of those that cannot
-// reach the leader: all clients while leader returns a server ID, and otherwise those that ask for it.
-// It passes the other clients to serve, with those that other nodes forward. The native protocol's own
-// heartbeats and redirects end a connection to a former leader.
+// use the leader directly: those that the rules select, and those that ask for it. It passes the other
+// clients to serve, with those that other nodes forward. The native protocol's own heartbeats and
+// redirects end a connection to a former leader.
 //
 // A stream begins with one byte, which names the kind of AMQP stream whose introduction follows.
-func (s *Server) ServeNative(l net.Listener, serve func(net.Listener) error, leader func() string) {
+func (s *Server) ServeNative(l net.Listener, serve func(net.Listener) error, rules NativeRules) {
 	local := newStreamListener()
 	var serving sync.WaitGroup
 	defer serving.Wait()
@@ -37,7 +46,7 @@ func (s *Server) ServeNative(l net.Listener, serve func(net.Listener) error, lea
 		})
 	}
 	s.acceptor.Accept(l, func(c net.Conn) {
-		hidden, tracker := leader(), s.acceptor
+		hidden, tracker := rules.HiddenLeader(), s.acceptor
 		if hidden == "" {
 			tracker = s.requests
 			if at := s.node.Leadership(); at.Local || at.Server == "" {
@@ -58,7 +67,7 @@ func (s *Server) ServeNative(l net.Listener, serve func(net.Listener) error, lea
 		go func() {
 			defer tracker.Done(c)
 			defer stop()
-			unserved := s.relayNative(ctx, c, hidden)
+			unserved := s.relayNative(ctx, c, hidden, rules)
 			s.broker.Leave(1)
 			if unserved != nil { // this node then names the leader
 				local.put(unserved)
@@ -76,9 +85,9 @@ func (s *Server) SetDrained(drained bool) {
 	}
 }
 
-// relayNative forwards a client to server or, if that is "", to the leader that the client asks for.
+// relayNative forwards a client to server or, if that is "", to the leader if the client needs that.
 // It ends with ctx, and returns the connection if it has not forwarded it.
-func (s *Server) relayNative(ctx context.Context, c net.Conn, server string) (unserved net.Conn) {
+func (s *Server) relayNative(ctx context.Context, c net.Conn, server string, rules NativeRules) (unserved net.Conn) {
 	began := time.Now()
 	keep := context.AfterFunc(ctx, func() { _ = c.Close() })
 	s.broker.Await(c)
@@ -88,8 +97,10 @@ func (s *Server) relayNative(ctx context.Context, c net.Conn, server string) (un
 	s.broker.Greeted(c)
 	keep()
 	client := preface.Replay(c, first, time.Since(began))
-	if at := s.node.Leadership(); server == "" && !at.Local && !s.drained.Load() &&
-		hello.Unreachable != "" && hello.Unreachable == at.Leader.Clients.Native {
+	at := s.node.Leadership()
+	asked := hello.Unreachable != "" && hello.Unreachable == at.Leader.Clients.Native && !s.drained.Load()
+	needed := netio.IsOwnHost(c.RemoteAddr().String(), c.LocalAddr().String()) && rules.NeedsOwnHost(&hello.Hello)
+	if server == "" && !at.Local && (asked || needed) {
 		server = at.Server
 	}
 	if server == "" || len(first) == 0 || !s.broker.Enter(1) {

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/hex"
@@ -37,8 +38,8 @@ const (
 	webMaxHeaderBytes  = 48 << 10 // the same as for a client
 )
 
-// peerHeader carries the client's address to the leader. It is trusted only in requests from other
-// nodes.
+// peerHeader carries the client's address to the leader, and as a second value the address that the
+// client has dialled. It is trusted only in requests from other nodes, which all replace it.
 const peerHeader = "Warren-Peer"
 
 // tlsHeader carries the client's TLS details to the leader, as appendTLSInfo encodes them, in
@@ -107,7 +108,7 @@ func NewWeb(b Broker, n Node, local http.Handler, l *slog.Logger) *Web {
 	w.stopping = make(chan struct{})
 	w.proxy = &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {
-			r.Out.Header.Set(peerHeader, r.In.RemoteAddr)
+			r.Out.Header[peerHeader] = []string{r.In.RemoteAddr, netio.DialledAddr(r.In)}
 			r.Out.Header.Set(extendHeader, "1")
 			// The transport would resend a request with either header after a lost response.
 			r.Out.Header.Del("Idempotency-Key")
@@ -297,11 +298,11 @@ func (w *Web) serveProxied(rw http.ResponseWriter, r *http.Request) {
 		writeUnavailable(rw, "a leader change is in progress; try again")
 		return
 	}
-	if peer := r.Header.Get(peerHeader); peer != "" {
-		r.RemoteAddr = peer
-		r.Header.Del(peerHeader)
-	}
-	r = r.WithContext(netio.WithTLS(r.Context(), forwardedTLS(r)))
+	addresses := append(r.Header.Values(peerHeader), "", "")
+	r.RemoteAddr = cmp.Or(addresses[0], r.RemoteAddr)
+	r.Header.Del(peerHeader)
+	ctx = context.WithValue(r.Context(), http.LocalAddrContextKey, textAddr(addresses[1]))
+	r = r.WithContext(netio.WithTLS(ctx, forwardedTLS(r)))
 	r.Header.Del(tlsHeader)
 	if account, err := url.PathUnescape(r.Header.Get(accountHeader)); err == nil && streamKindOf(r) == streamHTTPAdmin {
 		r = httpauth.AsLocalAdministrator(r, account)

@@ -3,6 +3,8 @@ package server_test
 import (
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -74,9 +76,6 @@ func (n *accessNode) expectLogin(user, password string, want bool) {
 
 func (n *accessNode) expectAnonymous(mode string) {
 	n.t.Helper()
-	if got := n.Broker().AnonymousAccess(); got != mode {
-		n.t.Errorf("got anonymous access %q, want %q", got, mode)
-	}
 	_, local := n.Broker().Authenticate(n.t.Context(), auth.Login{Method: auth.Anonymously, Peer: "[::1]:1"})
 	c, remote := n.dial("", "")
 	if remote == nil {
@@ -95,45 +94,59 @@ func putAlice(ctx context.Context, c *client.Connection) error {
 
 var withPassword = broker.Config{DefaultUser: "root", DefaultPassword: "root-secret"}
 
-func TestNewClusterWithPasswordRestrictsAnonymousAccess(t *testing.T) {
+func TestAnonymousSettingOverridesThePassword(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
-		n := newAccessNode(t).restart(withPassword)
+		n := newAccessNode(t).restart(broker.Config{})
 		n.expectAnonymous("loopback")
-		n.restart(withPassword).expectAnonymous("loopback")
-		n.as("root", "root-secret", putAlice)
-		n.expectAnonymous("none")
-		n.as("root", "root-secret", func(ctx context.Context, c *client.Connection) error { return c.DeleteUser(ctx, "alice") })
 		n.restart(withPassword).expectAnonymous("none")
 		for _, mode := range []string{"any", "loopback", "none"} {
-			c := withPassword
-			c.Anonymous = mode
-			n.restart(c).expectAnonymous(mode)
+			n.restart(broker.Config{Anonymous: mode}).expectAnonymous(mode)
 		}
 	})
 }
 
-func TestClusterWithoutPasswordStaysOpen(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		n := newAccessNode(t).restart(broker.Config{})
-		n.as("", "", putAlice)
-		n.expectAnonymous("any")
-	})
+func TestUpgradeStoresTheDefaultUserAsItWas(t *testing.T) {
+	for name, deleted := range map[string]bool{"unchanged": false, "deleted": true} {
+		t.Run(name, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
+				n := newAccessNode(t)
+				n.maxLevel = new(uint16(fsm.LevelDefaultLogin - 1))
+				n.restart(withPassword).expectAnonymous("none")
+				if deleted {
+					n.as("root", "root-secret", func(ctx context.Context, c *client.Connection) error { return c.DeleteUser(ctx, "root") })
+				}
+				n.maxLevel = nil
+				for _, settings := range []broker.Config{withPassword, {}} {
+					n.restart(settings).expectLogin("root", "root-secret", !deleted)
+					n.expectLogin("guest", "guest", false)
+				}
+			})
+		})
+	}
 }
 
-func TestUpgradedClusterStaysOpen(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T) {
-		n := newAccessNode(t)
-		n.maxLevel = new(uint16)
-		n.restart(withPassword).as("root", "root-secret", func(ctx context.Context, c *client.Connection) error {
-			if err := putAlice(ctx, c); err == nil || !strings.Contains(err.Error(), "upgrade every node") {
-				t.Errorf("got %v at feature level 0, want a refusal that says to upgrade", err)
-			}
-			return nil
-		})
-		n.maxLevel = nil
-		n.restart(withPassword).as("", "", putAlice)
-		n.expectAnonymous("any")
-	})
+func TestRenamedDefaultUserNeedsAPassword(t *testing.T) {
+	config := nodetest.Loopback(t)
+	config.Cluster.DataDir = filepath.Join(config.Cluster.DataDir, "new")
+	renamed := config
+	renamed.Broker.DefaultUser = "admin"
+	expectRefusal := func(err error) {
+		t.Helper()
+		if server.ExitCode(err) != 78 || !strings.Contains(err.Error(), "--default-password-file") {
+			t.Errorf("got %v, want status 78 and the remedy", err)
+		}
+	}
+	_, err := server.New(renamed)
+	expectRefusal(err)
+	if _, err := os.Stat(config.Cluster.DataDir); err == nil {
+		t.Error("the refused node created its data directory")
+	}
+	nodetest.Serve(t, config).Stop()
+	used, err := nodetest.Launch(renamed)
+	if err == nil {
+		err = used.Wait()
+	}
+	expectRefusal(err)
 }
 
 func TestDefaultUserFollowsTheSettings(t *testing.T) {

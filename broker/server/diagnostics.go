@@ -70,7 +70,7 @@ func cacheDiagnostics[T any](collect func(context.Context) T) func(context.Conte
 func diagnose(id string, r nodeinfo.Report) httpapi.Diagnostics {
 	d := httpapi.Diagnostics{NodeID: id, OpenFiles: r.Figures["fd_used"], OpenFileLimit: r.Figures["fd_total"],
 		Syncs: r.Figures["io_sync_count"], SyncSeconds: r.SyncSeconds, LastMinute: r.Recent,
-		Certificates: asCertificates(r.Validity)}
+		Certificates: asCertificates(r.Validity), OpenByDefault: r.OpenByDefault}
 	if !r.Time.IsZero() {
 		d.Clock = &httpapi.Clock{OffsetSeconds: r.ClockOffset.Seconds(), ErrorSeconds: r.ClockError.Seconds()}
 	}

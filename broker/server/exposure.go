@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -20,94 +21,129 @@ const exposureInterval = time.Second
 // reachability describes how a node can be reached. An address is "" if its listener is disabled.
 type reachability struct {
 	clients      portAddresses
-	raft, gossip string // listen addresses
-	anonymous    bool   // clients on any host may act without a login
-	guest        bool   // the default user has the password "guest", also for other hosts
+	raft, gossip string
 	clusterTLS   cluster.TLSMode
 	shortSecret  string // names the source of the credentials between nodes, if it could be guessed
 	proxied      bool   // a load balancer forwards other hosts to the client ports, wherever they listen
 
-	// These two are likely oversights, and are reported even if every port is on loopback.
-	bypass  bool // anonymous access is only the default, and bypasses the cluster's passwords
-	renamed bool // the default user is not called guest, so --loopback-users does not confine it
+	anonymous               string // as in broker.Config
+	localGuest, remoteGuest bool   // the password "guest" is valid on this host, and from other hosts
+	openStatus, openMetrics bool   // the HTTP port and the metrics port need no login for metrics
+	// defaultLogins holds the flag that gives a login to a port's clients without credentials, or "".
+	defaultLogins [portCount]string
 }
 
-// exposure returns one line that names the ports that are open to other hosts without a login, and
-// the remedies. It returns "" if there are none, and before Run. The line holds no addresses, so
-// that nodes with the same settings report the same line.
-func (s *Server) exposure() string {
+// Exposure names the ports through which a client without credentials can read or change data.
+// Each field is one line, or "". Neither holds an address, so that nodes with the same settings
+// report the same lines.
+type Exposure struct {
+	Warning  string // what should be closed, with the remedies
+	Expected string // what is open by default: a node without a password to its own host, and the metrics port
+}
+
+// exposure is zero before Run.
+func (s *Server) exposure() Exposure {
 	if !s.running.Load() { // Raft asks for reports before the broker is attached to the state
-		return ""
+		return Exposure{}
 	}
-	c := &s.config.Cluster
-	return reachability{
-		clients: s.ports.bound.widened(s.ports.further.bound()),
-		raft:    cmp.Or(c.RaftAddr, cluster.DefaultRaftAddr), gossip: cmp.Or(c.GossipAddr, cluster.DefaultGossipAddr),
-		anonymous: s.broker.AnonymousAccess() == "any", guest: s.broker.GuestExposed(),
-		clusterTLS: cmp.Or(s.config.NodeTLS.mode(), c.TLS.Mode), shortSecret: shortSecret(c.TLS),
-		proxied: s.config.ClientTLS.proxied(), bypass: s.broker.AnonymousBypassesPasswords(),
-		renamed: cmp.Or(s.config.Broker.DefaultUser, auth.Guest) != auth.Guest,
-	}.exposure()
+	p := s.config.reachability(s.nodePorts)
+	p.clients, p.anonymous = s.ports.bound.widened(s.ports.further.bound()), s.broker.AnonymousAccess()
+	p.localGuest, p.remoteGuest = s.broker.GuestLogins()
+	return p.exposure()
 }
 
-// Exposure returns one line that names the ports that a node of a new cluster with this
-// configuration would open to other hosts without a login, and the remedies, or "" if there are
-// none. A running node reports the same in its status, where stored users count too.
-func (c Config) Exposure() string {
+// Exposure returns what a node of a new cluster with this configuration would expose. A running node
+// reports the same in its status, where stored users count too.
+func (c Config) Exposure() Exposure {
+	ports, _ := c.NodePorts() // after a refusal, they are those that the settings ask for
+	return c.reachability(ports).exposure()
+}
+
+func (c *Config) reachability(nodes NodePorts) reachability {
 	b := &c.Broker
-	guest := cmp.Or(b.DefaultPassword, auth.Guest) == auth.Guest
+	p := reachability{
+		clients: c.portAddresses().widened(c.Listeners), proxied: c.ClientTLS.proxied(),
+		raft: nodes.Raft, gossip: nodes.Gossip, clusterTLS: nodes.Mode, shortSecret: shortSecret(c.Cluster.TLS),
+		anonymous: b.Anonymous, localGuest: cmp.Or(b.DefaultPassword, auth.Guest) == auth.Guest,
+		openStatus: b.StatusOpen && !b.StatusLogin, openMetrics: c.Metrics.Open || !b.StatusLogin,
+	}
 	local := b.LoopbackUsers
 	if local == nil {
 		local = []string{auth.Guest}
 	}
-	return reachability{
-		clients: c.portAddresses().widened(c.Listeners),
-		raft:    cmp.Or(c.Cluster.RaftAddr, cluster.DefaultRaftAddr), gossip: cmp.Or(c.Cluster.GossipAddr, cluster.DefaultGossipAddr),
-		anonymous:  b.Anonymous == auth.AnonymousAny || b.Anonymous == "" && guest,
-		guest:      guest && !slices.Contains(local, cmp.Or(b.DefaultUser, auth.Guest)),
-		clusterTLS: cmp.Or(c.NodeTLS.mode(), c.Cluster.TLS.Mode),
-		proxied:    c.ClientTLS.proxied(), renamed: cmp.Or(b.DefaultUser, auth.Guest) != auth.Guest,
-	}.exposure()
+	p.remoteGuest = p.localGuest && !slices.Contains(local, cmp.Or(b.DefaultUser, auth.Guest))
+	admit := func(d ClientDefaults, kind, flag string, plain, secure portID) {
+		if d.User != "" && !slices.Contains(local, d.User) && !slices.Contains(b.RefusedLogins, kind) {
+			p.defaultLogins[plain], p.defaultLogins[secure] = flag, flag
+		}
+	}
+	admit(c.AMQP10Defaults, "anonymous", "--amqp10-default-user", amqpPort, amqpsPort)
+	admit(c.MQTT.Defaults, "mqtt-anonymous", "--mqtt-default-user", mqttPort, mqttsPort)
+	admit(c.STOMP.Defaults, "stomp-anonymous", "--stomp-default-user", stompPort, stompsPort)
+	return p
 }
 
-func (p reachability) exposure() string {
-	var problems []string
-	reachable := func(address string) bool { return isRemote(address) || p.proxied && address != "" }
-	var anonymous []port
-	remoteLogins := false
+// findings collects the parts of one line of an Exposure.
+type findings []string
+
+// add adds a finding about some ports, unless there are none. The format takes their names.
+func (f *findings) add(ports, format string) {
+	if ports != "" {
+		*f = append(*f, fmt.Sprintf(format, ports))
+	}
+}
+
+func (p reachability) exposure() Exposure {
+	var warnings, expected findings
+	isOpen := func(address string) bool { return address != "" }
+	reachable := func(address string) bool { return isRemote(address) || p.proxied && isOpen(address) }
+	var logins []port
 	for id, address := range p.clients {
 		spec := &portTable[id]
-		if spec.anonymousAs != "" && address != "" {
-			anonymous = append(anonymous, port{spec.anonymousAs, address})
+		at := port{"the " + spec.name + " port", address}
+		if !spec.readOnly {
+			logins = append(logins, at)
 		}
-		remoteLogins = remoteLogins || !spec.readOnly && reachable(address)
+		if flag := p.defaultLogins[id]; flag != "" && reachable(address) {
+			warnings.add(at.name, "other hosts need no credentials on %s (unset "+flag+")")
+		} else if flag != "" {
+			expected.add(openPorts(isOpen, at), "any user of this host has the rights of "+flag+" on %s")
+		}
 	}
-	open := openPorts(reachable, anonymous...)
+	web := port{"the http port", p.clients[httpPort]}
+	anonymous := []port{{"the native port", p.clients[nativePort]}, web}
+	if open := openPorts(reachable, anonymous...); p.anonymous == auth.AnonymousAny && open != "" {
+		warnings.add(open, "other hosts can read and change everything without a login through %s (unset --anonymous)")
+	} else if p.anonymous == auth.AnonymousAny || p.anonymous == auth.AnonymousLoopback {
+		expected.add(openPorts(isOpen, anonymous...), "any user of this host has full access through %s (--anonymous)")
+	}
+	if open := openPorts(reachable, logins...); p.remoteGuest && open != "" {
+		warnings.add(open, "other hosts can log in with the password guest through %s (set --default-password-file)")
+	} else if p.localGuest {
+		expected.add(openPorts(isOpen, logins...), "any user of this host can log in with the password guest through %s")
+	}
+	peers := []port{{"the Raft port", p.raft}, {"the gossip port", p.gossip}}
+	remotePeers, remedy := openPorts(isRemote, peers...), " ("+nextTLSStep(p.clusterTLS)+")"
 	switch {
-	case open != "" && p.anonymous:
-		problems = append(problems, "other hosts can make changes without a login through "+open+
-			" (set --anonymous loopback or none)")
-	case p.bypass && len(anonymous) > 0:
-		problems = append(problems, "any client that reaches this node, also through a proxy, has full access "+
-			"without a login (set --anonymous none)")
+	case p.clusterTLS == cluster.TLSRequire:
+	case remotePeers != "":
+		warnings.add(remotePeers, "other hosts can join the cluster and read all messages through %s"+remedy)
+	case len(expected) > 0:
+		expected.add(openPorts(isOpen, peers...), "any user of this host can join the cluster through %s")
+	default: // the ports for clients are closed, so this is an oversight
+		warnings.add(openPorts(isOpen, peers...), "any user of this host can join the cluster and read all messages through %s"+remedy)
 	}
-	switch {
-	case p.guest && remoteLogins:
-		problems = append(problems, "other hosts can log in with the password guest (set --default-password)")
-	case p.guest && p.renamed:
-		problems = append(problems, "the default user has the password guest and is not confined to this host "+
-			"(set --default-password)")
+	if p.shortSecret != "" {
+		warnings.add(remotePeers, "hosts on private networks can guess the short "+p.shortSecret+" through %s, "+
+			"and then control the cluster (restart all nodes with a long, random one)")
 	}
-	open = openPorts(isRemote, port{"the Raft port", p.raft}, port{"the gossip port", p.gossip})
-	if open != "" && p.clusterTLS != cluster.TLSRequire {
-		problems = append(problems, "other hosts can join the cluster and read all messages through "+open+
-			" ("+nextTLSStep(p.clusterTLS)+")")
+	if p.openStatus {
+		warnings.add(openPorts(reachable, web), "other hosts can list vhosts and queues through %s (unset --status-access)")
 	}
-	if open != "" && p.shortSecret != "" {
-		problems = append(problems, "hosts on private networks can guess the short "+p.shortSecret+" through "+open+
-			", and then control the cluster (restart all nodes with a long, random one)")
+	if p.openMetrics {
+		expected.add(openPorts(isOpen, port{"the metrics port", p.clients[metricsPort]}), "%s names vhosts and queues without a login")
 	}
-	return strings.Join(problems, "; ")
+	return Exposure{strings.Join(warnings, "; "), strings.Join(expected, "; ")}
 }
 
 func shortSecret(t cluster.TLS) string {
@@ -124,8 +160,7 @@ func nextTLSStep(mode cluster.TLSMode) string {
 	case cluster.TLSPrefer:
 		return "set --cluster-tls require once all nodes run with prefer"
 	}
-	return "run warren tls init, then restart all nodes with --tls-dir and --cluster-tls accept, then prefer, " +
-		"then require"
+	return "restart all nodes with --cluster-secret-file and --cluster-tls accept, then prefer, then require"
 }
 
 type port struct{ name, address string }
@@ -137,6 +172,9 @@ func openPorts(reachable func(address string) bool, all ...port) string {
 		if reachable(p.address) {
 			names = append(names, p.name)
 		}
+	}
+	if n := len(names); n > 2 {
+		return strings.Join(names[:n-1], ", ") + " and " + names[n-1]
 	}
 	return strings.Join(names, " and ")
 }
@@ -155,10 +193,10 @@ func isRemote(address string) bool {
 }
 
 // watchExposure logs the node's exposure and each change of it, until ctx ends. It waits for the
-// replicated state, on which anonymous access depends.
+// replicated state, on which the password of guest depends.
 func (s *Server) watchExposure(ctx context.Context) {
 	known := func() bool { return s.machine.ClusterID() != "" && s.node.CaughtUp() }
-	logExposure(ctx, s.log, known, s.exposure)
+	logExposure(ctx, s.log, known, func() string { return s.exposure().Warning })
 }
 
 func logExposure(ctx context.Context, log *slog.Logger, known func() bool, exposure func() string) {
@@ -180,7 +218,7 @@ func logExposure(ctx context.Context, log *slog.Logger, known func() bool, expos
 			log.Info("no port is unprotected any more")
 			logged = now
 		default:
-			log.Warn("ports are open to other hosts without protection", "details", now)
+			log.Warn("ports are open without protection", "details", now)
 			logged = now
 		}
 	}

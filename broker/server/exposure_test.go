@@ -13,26 +13,37 @@ import (
 
 func TestExposureNamesOpenPortsAndRemedies(t *testing.T) {
 	const all = "0.0.0.0:1"
-	for _, test := range []struct {
+	const own = "127.0.0.1:1"
+	local := portAddresses{nativePort: own, amqpPort: "[::1]:1", httpPort: "LocalHost:1"}
+	open := portAddresses{nativePort: all, amqpPort: all, httpPort: "[::]:1", mqttPort: all}
+	for name, test := range map[string]struct {
 		reachability
-		want string
+		warning, expected string
 	}{
-		{reachability{clients: portAddresses{nativePort: "127.0.0.1:1", amqpPort: "[::1]:1", httpPort: "LocalHost:1"}, raft: "127.0.0.2:1",
-			gossip: "[::ffff:127.0.0.1]:1", anonymous: true, guest: true}, ""},
-		{reachability{clients: portAddresses{nativePort: all, amqpPort: all, httpPort: all}, raft: all, gossip: all, clusterTLS: cluster.TLSRequire}, ""},
-		{reachability{clients: portAddresses{amqpPort: all}, anonymous: true}, ""},
-		{reachability{clients: portAddresses{nativePort: ":1"}, anonymous: true}, "through the native port (set --anonymous"},
-		{reachability{clients: portAddresses{nativePort: all, httpPort: "[::]:1"}, anonymous: true}, "the native port and the HTTP port's /v1 routes ("},
-		{reachability{clients: portAddresses{amqpsPort: "192.0.2.1:1"}, guest: true}, "password guest (set --default-password)"},
-		{reachability{clients: portAddresses{nativePort: "127.0.0.1:1"}, anonymous: true, bypass: true}, "full access without a login"},
-		{reachability{clients: portAddresses{amqpPort: "127.0.0.1:1"}, proxied: true, guest: true}, "other hosts can log in with the password guest"},
-		{reachability{raft: "127.0.0.1:1", proxied: true, anonymous: true}, ""},
-		{reachability{raft: "n1:1"}, "through the Raft port (run warren tls init"},
-		{reachability{gossip: all, clusterTLS: cluster.TLSAccept}, "the gossip port (restart all nodes with --cluster-tls prefer"},
-		{reachability{raft: all, gossip: all, clusterTLS: cluster.TLSPrefer}, "Raft port and the gossip port (set --cluster-tls require"},
+		"a new node": {reachability{clients: local, localGuest: true, remoteGuest: true}, "",
+			"password guest through the native port, the amqp port and the http port"},
+		"a secured cluster":          {reachability{clients: open, raft: all, gossip: all, clusterTLS: cluster.TLSRequire}, "", ""},
+		"anonymous without its port": {reachability{clients: portAddresses{amqpPort: all}, anonymous: "any"}, "", ""},
+		"anonymous from any host":    {reachability{clients: open, anonymous: "any"}, "the native port and the http port (unset --anonymous)", ""},
+		"anonymous on loopback":      {reachability{clients: open, anonymous: "loopback"}, "", "any user of this host has full access"},
+		"guest from any host":        {reachability{clients: portAddresses{amqpsPort: "192.0.2.1:1"}, remoteGuest: true}, "password guest through the amqps port", ""},
+		"guest through a proxy":      {reachability{clients: local, proxied: true, remoteGuest: true}, "other hosts can log in with the password guest", ""},
+		"a protocol's default user": {reachability{clients: open, defaultLogins: [portCount]string{mqttPort: "--mqtt-default-user"}},
+			"no credentials on the mqtt port (unset --mqtt-default-user)", ""},
+		"open status":  {reachability{clients: open, openStatus: true}, "through the http port (unset --status-access)", ""},
+		"metrics port": {reachability{clients: portAddresses{metricsPort: all}, openMetrics: true}, "", "the metrics port names"},
+		"local nodes without a password": {reachability{clients: local, localGuest: true, raft: "127.0.0.2:1", gossip: "[::ffff:127.0.0.1]:1"},
+			"", "any user of this host can join the cluster through the Raft port and the gossip port"},
+		"local nodes with a password": {reachability{clients: local, raft: own, proxied: true}, "any user of this host can join", ""},
+		"plain text":                  {reachability{raft: "n1:1"}, "through the Raft port (restart all nodes with --cluster-secret-file", ""},
+		"first pass":                  {reachability{gossip: all, clusterTLS: cluster.TLSAccept}, "the gossip port (restart all nodes with --cluster-tls prefer", ""},
+		"second pass":                 {reachability{raft: all, gossip: all, clusterTLS: cluster.TLSPrefer}, "Raft port and the gossip port (set --cluster-tls require", ""},
 	} {
-		if got := test.exposure(); !strings.Contains(got, test.want) || (got == "") != (test.want == "") {
-			t.Errorf("%+v: got %q, want %q", test.reachability, got, test.want)
+		got := test.exposure()
+		for _, line := range [][2]string{{got.Warning, test.warning}, {got.Expected, test.expected}} {
+			if !strings.Contains(line[0], line[1]) || (line[0] == "") != (line[1] == "") {
+				t.Errorf("%s: got %q, want %q", name, line[0], line[1])
+			}
 		}
 	}
 }

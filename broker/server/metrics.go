@@ -70,7 +70,7 @@ func (s *Server) serveMetrics(l *listener.Listener) {
 		if path := s.config.Metrics.route(r.URL.EscapedPath()); metrics.IsPath(path) {
 			r = r.Clone(r.Context())
 			r.URL.Path, r.URL.RawPath = path, ""
-			if s.config.Metrics.Open {
+			if s.config.Metrics.Open || !s.config.Broker.StatusLogin {
 				r = httpauth.AsLocalAdministrator(r, "metrics")
 			}
 			s.routes.ServeHTTP(w, r)

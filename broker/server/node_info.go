@@ -24,6 +24,7 @@ func (s *Server) managedNode() management.Node {
 		r := meter.Report(slices.Concat(listeners, s.ports.further.describe()), s.figures())
 		r.Validity = validity(s.ports.certificates, s.node.Certificate(), s.node.Self())
 		r.Time, r.SyncSeconds = time.Now(), s.node.Stats().SyncSeconds
+		r.OpenByDefault = s.exposure().Expected
 		r.Access = accessDigests(&s.config.Broker, s.config.OAuth, s.config.LDAP)
 		r.Access["--auth-http-*"] = s.config.HTTPAuth.digest()
 		r.Recent, r.Traffic = new(s.recentDelays()), s.broker.TrafficSummary()

@@ -49,9 +49,8 @@ type portSpec struct {
 	refusePlain       func(c net.Conn, reason string)
 	noTickets         bool // see listener.Port
 
-	messaging   bool   // Drain closes the port; see also Config.ListenWhenReady
-	readOnly    bool   // no client can make changes through the port
-	anonymousAs string // names the port in warnings, if it can serve clients without a login
+	messaging bool // Drain closes the port; see also Config.ListenWhenReady
+	readOnly  bool // no client can make changes through the port
 
 	serve func(*Server, *listener.Listener) // returns when the listener is closed
 	close func(*Server, context.Context)    // ends the connections, also if the port is disabled; may be nil
@@ -66,7 +65,7 @@ const (
 // portTable drives listening, serving, closing, exposure warnings and the node's report.
 var portTable = [portCount]portSpec{
 	nativePort: {
-		name: "native", plainAs: nodeinfo.Native, secureAs: nodeinfo.Native, anonymousAs: "the native port",
+		name: "native", plainAs: nodeinfo.Native, secureAs: nodeinfo.Native,
 		tlsRemedy: "enable TLS in the client", refusePlain: refusal.Native,
 		notTLS:    refusal.NativeReply(native.Head{}, tlsIsOff),
 		address:   func(c *Config) string { return c.NativeAddr },
@@ -136,7 +135,7 @@ var portTable = [portCount]portSpec{
 		close:     func(s *Server, ctx context.Context) { s.stream.Close(ctx) },
 	},
 	httpPort: {
-		name: "http", plainAs: nodeinfo.HTTP, secureAs: nodeinfo.HTTPS, anonymousAs: "the HTTP port's /v1 routes",
+		name: "http", plainAs: nodeinfo.HTTP, secureAs: nodeinfo.HTTPS,
 		tlsRemedy: "connect with https://", notTLS: []byte(httpNotTLS),
 		address:   func(c *Config) string { return c.HTTPAddr },
 		announced: func(a cluster.Addresses) string { return a.HTTP },

@@ -38,12 +38,11 @@ func TestRestartedNodeChecksNoPasswordBeforeItHasItsUsers(t *testing.T) {
 func TestExposureOfNodeOnLoopback(t *testing.T) {
 	local := server.Config{NativeAddr: "127.0.0.1:1", AMQPAddr: "127.0.0.1:2",
 		Cluster: cluster.Config{RaftAddr: "127.0.0.1:3", GossipAddr: "127.0.0.1:4"}}
-	proxied, renamed := local, local
+	local.Broker.Anonymous = "any"
+	proxied := local
 	proxied.ClientTLS.ProxyFrom = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
-	renamed.Broker.DefaultUser = "admin"
-	for want, c := range map[string]server.Config{"": local, "without a login through the native port": proxied,
-		"the password guest": renamed} {
-		if got := c.Exposure(); !strings.Contains(got, want) || (got == "") != (want == "") {
+	for want, c := range map[string]server.Config{"": local, "without a login through the native port": proxied} {
+		if got := c.Exposure().Warning; !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -52,7 +51,7 @@ func TestExposureOfNodeOnLoopback(t *testing.T) {
 func TestAnonymousAccessThatOutlivesGuestIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log nodetest.Log
-		c := webtest.Start(t, withGuest, log.Capture, func(c *server.Config) { c.Broker.Anonymous = "" })
+		c := webtest.Start(t, withGuest, log.Capture, func(c *server.Config) { c.Broker.Anonymous = "any" })
 		leader, _ := c.Roles()
 		guest := c.Client("127.0.0.1", leader).Login("guest", "guest")
 		guest.PutUser("admin", "administrator")
@@ -122,7 +121,7 @@ func TestExposureIsInEveryNodesStatus(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		status, err := last.Broker().Status(t.Context())
 		got := status.Warnings()
-		if err != nil || len(got) != 1 || !strings.HasPrefix(got[0], "n1, n2, n3: other hosts can make changes") ||
+		if err != nil || len(got) != 1 || !strings.HasPrefix(got[0], "n1, n2, n3: other hosts can read and change") ||
 			!strings.Contains(got[0], "the Raft port (") || status.Members[0].ClusterTLS != "off" {
 			t.Errorf("got warnings %q in %+v, error %v", got, status, err)
 		}

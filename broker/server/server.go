@@ -211,6 +211,9 @@ func (s *Server) open() (err error) {
 	if err = c.NodeTLS.configure(&c.Cluster); err != nil {
 		return &exitError{exitSettings, err}
 	}
+	if err = s.checkDefaultUser(); err != nil {
+		return err
+	}
 	var unreadable error
 	if s.nodePorts, unreadable = c.chooseNodePorts(s.watch); ExitCode(unreadable) == exitSettings {
 		return unreadable
@@ -315,7 +318,7 @@ func (s *Server) report() cluster.Report {
 	return cluster.Report{AppliedIndex: index, StateHash: hash, HashIndex: hashIndex, ClusterID: s.machine.ClusterID(),
 		MemoryFull: s.broker.MemoryFull(),
 		Bytes:      totals.MessageBytes + s.machine.TrashTotals().Bytes, Unfinished: totals.UploadBytes, SnapshotDue: s.snapshotDue(), Resources: resources,
-		BurstBytes: s.burstBytes(resources.DiskFree), Reclaimable: s.machine.Uncollected(), Warning: s.exposure(),
+		BurstBytes: s.burstBytes(resources.DiskFree), Reclaimable: s.machine.Uncollected(), Warning: s.exposure().Warning,
 		Stop: s.stop.State(s.ports.gate.drained.Load())}
 }
 
@@ -339,6 +342,7 @@ func (s *Server) Run(ctx context.Context) error {
 	work.Go(func() { s.streams.Run(serving) })
 	s.shovels.start()
 	work.Go(func() { s.watchExposure(serving) })
+	work.Go(func() { s.watchDefaultUser(serving) })
 	work.Go(func() { s.watchDrops(serving) })
 	work.Go(func() { s.avoidLeadershipWhileDrained(serving) })
 	work.Go(func() { s.ignoredKeys.watch(serving, s.machine, func() bool { return s.node.Leadership().Local }) })
@@ -436,6 +440,9 @@ func (s *Server) wait(ctx context.Context) error {
 
 // stateFailure gives an error of the state machine the exit status of its cause.
 func (s *Server) stateFailure(err error) error {
+	if _, ok := errors.AsType[*exitError](err); ok {
+		return err
+	}
 	if ExitCode(err) == ExitDisk {
 		return &exitError{ExitDisk, s.explainFullDisk(err)}
 	}

@@ -139,7 +139,7 @@ func (c *Cluster) Start(i int) error {
 			}},
 		NativeAddr: m.name + ":5670", AMQPAddr: m.name + amqpPort, HTTPAddr: m.name + ":15672",
 		Memory: server.Memory{Bodies: bodyMemory}, CollectRecords: collectRecords, Logger: log,
-		Broker: broker.Config{EntryBytes: c.entry, Overlap: true, LoopbackUsers: []string{},
+		Broker: broker.Config{EntryBytes: c.entry, Overlap: true, LoopbackUsers: []string{}, Anonymous: "any", StatusOpen: true,
 			ClockError: func() time.Duration { return time.Duration(m.clock.Load()) }},
 	}
 	if c.mqtt {

@@ -13,14 +13,14 @@
 //
 // # The default user
 //
-// Changing the settings and restarting must change the default user, but a deleted guest must stay
-// deleted. The user is therefore not stored until an administrator changes or deletes it. The
-// leader then adopts it: one command stores it as an ordinary user and records a hash of the
-// configured password. A request that changes nothing, such as granting it full access, adopts
-// nothing. Settings that differ from the record take the place of a stored user of the same name,
-// so recovering a lost password needs no special mode.
+// The default user is guest until a node's settings give it a password. The cluster then stores its
+// name and hash as the default login, which every node uses, whatever its own settings. Only a login
+// that the cluster has never had replaces it. Below fsm.LevelDefaultLogin, each node uses its settings.
 //
-// The default of --anonymous depends on two replicated flags: whether the cluster could store users
-// when it formed, and whether a user was ever created. Neither is cleared, so deleting users never
-// opens a cluster.
+// A new login must change the default user, but a deleted guest must stay deleted. The default user
+// is therefore not an ordinary user until an administrator changes or deletes it. The leader then
+// adopts it: one command stores it as an ordinary user and records the hash of its login. A request
+// that changes nothing, such as granting it full access, adopts nothing. A login that differs from
+// the record takes the place of a stored user of the same name, so recovering a lost password needs
+// no special mode.
 package auth

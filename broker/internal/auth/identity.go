@@ -16,8 +16,8 @@ type Identity struct {
 	Name string // "" for an anonymous client
 
 	kind   identityKind
-	local  bool         // the client connected from a loopback address
-	number uint64       // of a stored user; a later user of the same name has another. See also grantedByLDAP.
+	local  bool         // the client connected from this host; see Directory.isLocal
+	number uint64       // of a stored user; a later user of the same name has another. See also grantedByLDAP and builtInLogin.
 	hash   string       // the stored password hash that the login was checked against, if any
 	alias  string       // the name with which an LDAP user logged in, if that differs from Name
 	token  *oauth.Token // of a login with a token; its permissions apply only to a tokenUser

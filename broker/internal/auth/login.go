@@ -46,9 +46,11 @@ type Login struct {
 	// Session, unless "", is a secret that all logins of one session share; see OpenLogins.
 	Session string `msgpack:",omitempty"`
 
+	Local string // the address that the client has dialled, as HOST:PORT; may be ""
+
 	// These fields only describe the login in events. They may be zero.
-	Local, Mechanism string
-	TLS              bool
+	Mechanism string
+	TLS       bool
 
 	patience time.Duration // unless zero, the longest wait for LDAP or the web service
 }
@@ -158,11 +160,11 @@ func (a *Authenticator) Authenticate(ctx context.Context, l Login) (*Identity, *
 	switch kind := l.kind(); {
 	case kind != "" && slices.Contains(a.directory.settings.RefusedLogins, kind):
 		err = explain(Refused, "this node does not accept "+kind+" logins")
-	case l.administersAsGuest() && slices.Contains(a.directory.settings.RefusedLogins, "guest-password"):
+	case l.administersAsGuest() && slices.Contains(a.directory.settings.RefusedLogins, guestPasswordLogin):
 		err = explain(Refused, "this port does not accept the password guest; change it, or log in as another user")
 	case l.Method == Anonymously:
-		id = &Identity{kind: anonymousClient, local: isLoopback(l.Peer)}
-		if refusal := a.directory.admitAnonymous(id.local); refusal != nil {
+		id = &Identity{kind: anonymousClient, local: a.directory.isLocal(l)}
+		if _, refusal := a.directory.resolveAnonymous(id); refusal != nil {
 			err = explain(Refused, refusal.Error())
 		}
 	case l.Method == Malformed:
@@ -218,6 +220,11 @@ func (a *Authenticator) checkCurrentUser(ctx context.Context, l Login, attempt t
 	id, err := check()
 	if err == nil || err.Outcome != Refused {
 		return id, err
+	}
+	if a.directory.awaitNewLogin(ctx, l) {
+		if id, err := check(); err == nil {
+			return id, nil
+		}
 	}
 	if l.Method != ByToken {
 		a.throttle.Failed(attempt)
@@ -287,16 +294,15 @@ func (a *Authenticator) checkUser(ctx context.Context, l Login, attempt throttle
 			l.User = l.OtherUser
 		}
 	}
-	id := &Identity{Name: l.User, kind: storedUser, local: isLoopback(l.Peer)}
+	id := &Identity{Name: l.User, kind: storedUser, local: d.isLocal(l)}
 	user, stored := d.state.User(l.User)
 	id.number = user.Number
 	switch {
 	case l.Method == ByCertificate && l.User == "":
 		return nil, explain(Refused, "EXTERNAL needs a client certificate that contains a user name")
 	case d.IsDefaultUser(l.User):
-		id.kind = defaultUser
-		if l.Method == ByPassword && !d.IsDefaultPassword(l.Secret) {
-			return nil, refuse(wrongPassword)
+		if err := a.checkDefaultUser(ctx, l, id, attempt); err != nil {
+			return nil, err
 		}
 	case l.Method == ByCertificate && !stored:
 		return nil, refuse("the user named in the client certificate does not exist")
@@ -324,6 +330,23 @@ func (a *Authenticator) checkUser(ctx context.Context, l Login, attempt throttle
 		return nil, refuse(onlyLoopback)
 	}
 	return id, nil
+}
+
+// checkDefaultUser checks the default user's password, if the login needs one, and completes id.
+func (a *Authenticator) checkDefaultUser(ctx context.Context, l Login, id *Identity, attempt throttle.Attempt) *LoginError {
+	login := a.directory.DefaultLogin()
+	id.kind, id.hash, id.number = defaultUser, login.Hash.Text, 0
+	if id.hash == "" && !a.directory.settings.SetsDefaultLogin() {
+		id.number = builtInLogin
+	}
+	switch {
+	case l.Method != ByPassword:
+	case login.Password == "":
+		return a.checkPassword(ctx, login.Hash, attempt)
+	case !constantTimeEqual(l.Secret, login.Password):
+		return refuse(wrongPassword)
+	}
+	return nil
 }
 
 func (a *Authenticator) checkPassword(ctx context.Context, hash password.Hash, attempt throttle.Attempt) *LoginError {

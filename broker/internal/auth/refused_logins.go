@@ -2,6 +2,9 @@ package auth
 
 import "github.com/warrenmq/warren/broker/internal/format/protocols"
 
+// guestPasswordLogin is the name by which Settings.RefusedLogins refers to administersAsGuest.
+const guestPasswordLogin = "guest-password"
+
 // kind returns the name by which Settings.RefusedLogins refers to a login, or "" if it cannot.
 func (l *Login) kind() string {
 	prefix := ""

@@ -78,7 +78,7 @@ func ShadowedBy(names []string) func(*Identity) bool {
 // namesakes returns the stored and default users that have a name in any spelling.
 func (d *Directory) namesakes(name string) []fsm.UserInfo {
 	folded := ldap.Fold(name)
-	if own := d.settings.DefaultUser; ldap.Fold(own) == folded && d.IsDefaultUser(own) {
+	if own := d.DefaultName(); ldap.Fold(own) == folded && d.IsDefaultUser(own) {
 		return []fsm.UserInfo{{Name: own}}
 	}
 	return d.spellings.find(d.state, folded)

@@ -96,7 +96,7 @@ func (d *doctorCommand) explainLDAPUser(ctx context.Context, out io.Writer) (err
 			return fmt.Errorf("--ldap-explain-password-file: %w", err)
 		}
 	}
-	return d.report(out, doctor.LDAPUser(ctx, settings, d.DefaultUser, d.LDAPExplain, password))
+	return d.report(out, doctor.LDAPUser(ctx, settings, cmp.Or(d.DefaultUser, builtInLogin), d.LDAPExplain, password))
 }
 
 // checkOwnNode checks the node that the settings describe. If it is running, the checks of its

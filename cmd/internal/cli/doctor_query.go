@@ -58,7 +58,8 @@ func isNode(ctx context.Context, address string) bool {
 // from the settings: the default user's login, and trust in the node's own certificate.
 func ownNode(settings server.Config, login *credentials, useTLS *bool) nodeClient {
 	n := nodeClient{address: dialAddress(settings.HTTPAddr), login: *login,
-		fallback: credentials{user: settings.Broker.DefaultUser, password: settings.Broker.DefaultPassword}}
+		fallback: credentials{user: cmp.Or(settings.Broker.DefaultUser, builtInLogin),
+			password: cmp.Or(settings.Broker.DefaultPassword, builtInLogin)}}
 	if useTLS != nil && !*useTLS || !settings.ClientTLS.Enabled() {
 		return n
 	}

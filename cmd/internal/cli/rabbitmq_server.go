@@ -197,7 +197,7 @@ func (s *serve) announce(node *server.Server, out io.Writer, plugins int) {
 		log.Warn("this node's data keeps Warren's defaults: the MQTT topic a/b.c has the key a.b/c, and delivery-limit applies " +
 			"to queues without a type; to choose, run rabbitmqctl set_global_parameter " + fsm.RabbitMQDefaultsParameter + " true or false")
 	}
-	if node.Broker().GuestExposed() {
+	if _, remote := node.Broker().GuestLogins(); remote {
 		log.Warn("guest can log in from other hosts with the password guest; run rabbitmqctl change_password guest, " +
 			"or set RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS before the first start")
 	}

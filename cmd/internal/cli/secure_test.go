@@ -83,14 +83,14 @@ func TestNodeThatRequiresClientCertificates(t *testing.T) {
 	}
 }
 
-func TestFirstUserEndsAnonymousAccess(t *testing.T) {
+func TestPasswordEndsAnonymousAccess(t *testing.T) {
 	node := startNode(t, append(anyPorts(t.TempDir()), "--default-password=first")...)
 	t.Setenv("WARREN_SERVERS", node.native)
 	failsWith(t, "does not use TLS", "list", "queues", "--tls", "--timeout", "1m")
 	failsWith(t, "does not use TLS", "health", "--http", node.http, "--tls")
 
 	t.Setenv("WARREN_NEW_PASSWORD", "second")
-	if out := warren(t, "", "set", "user", "ada", "--tags", "administrator", "--timeout", "1m"); out != "created user ada\n" {
+	if out := warren(t, "", "set", "user", "ada", "--tags", "administrator", "--timeout", "1m", "--user", "guest", "--password", "first"); out != "created user ada\n" {
 		t.Errorf("set user: %q", out)
 	}
 	failsWith(t, "--user", "list", "queues")

@@ -56,7 +56,7 @@ func Export(i *broker.Importer, vhost string, origin Origin) (_ *Exported, err e
 	return x, nil
 }
 
-func exportCluster(state *fsm.Definitions, login broker.DefaultLogin, globals []fsm.ParameterInfo) *clusterRows {
+func exportCluster(state *fsm.Definitions, login auth.DefaultLogin, globals []fsm.ParameterInfo) *clusterRows {
 	c := &clusterRows{Users: exportUsers(state, login), Vhosts: []vhostRow{}, Permissions: []permissionRow{},
 		TopicPermissions: []topicPermissionRow{}, GlobalParameters: []parameterRow{}}
 	shadowed := func(user string) bool { return login.Active && user == login.Name }
@@ -89,21 +89,23 @@ func exportCluster(state *fsm.Definitions, login broker.DefaultLogin, globals []
 }
 
 // exportUsers gives the default user a hash of its configured password that RabbitMQ accepts, so
-// that an import locks no administrator out. The salt is constant within a cluster.
-func exportUsers(state *fsm.Definitions, login broker.DefaultLogin) []userRow {
+// that an import locks no administrator out. The salt is constant within a cluster. A node that is
+// not given the password can export only the stored hash.
+func exportUsers(state *fsm.Definitions, login auth.DefaultLogin) []userRow {
 	salt := sha256.Sum256([]byte(state.ClusterID))
 	configured := password.ForRabbitMQ([4]byte(salt[:]), login.Password)
 	list := slices.Clone(state.Users)
 	if login.Active {
 		list = slices.DeleteFunc(list, func(u fsm.UserInfo) bool { return u.Name == login.Name })
-		list = append(list, fsm.UserInfo{Name: login.Name, Tags: []string{auth.AdministratorTag}})
+		list = append(list, fsm.UserInfo{Name: login.Name, Tags: []string{auth.AdministratorTag},
+			Algorithm: login.Hash.Algorithm, Hash: login.Hash.Text})
 		slices.SortFunc(list, func(a, b fsm.UserInfo) int { return cmp.Compare(a.Name, b.Name) })
 	}
 	rows := make([]userRow, len(list))
 	for n, u := range list {
 		row := userRow{Name: u.Name, Tags: append([]string{}, u.Tags...), Algorithm: password.SHA256}
 		switch {
-		case login.Active && u.Name == login.Name, hasDefaultPassword(state.Adoption, login, u):
+		case login.Password != "" && (login.Active && u.Name == login.Name || hasDefaultPassword(state.Adoption, login, u)):
 			row.Hash = configured.Text
 		case u.Algorithm == password.Argon2id:
 			row.OwnHash = u.Hash

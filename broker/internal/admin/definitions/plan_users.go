@@ -13,8 +13,8 @@ import (
 
 // accounts is the planner's knowledge of users.
 type accounts struct {
-	importer    string              // the user who gets access to new vhosts; may be ""
-	defaultUser broker.DefaultLogin // Active until the plan adopts the user
+	importer    string            // the user who gets access to new vhosts; may be ""
+	defaultUser auth.DefaultLogin // Active until the plan adopts the user
 	adoption    func() (*fsm.AdoptDefaultUser, error)
 	// retireDefault deletes the default user unless the document defines it as the settings do.
 	retireDefault bool
@@ -131,10 +131,14 @@ func (e *entry) credentials() (c credentials) {
 }
 
 func (p *planner) isDefaultPassword(c credentials) bool {
-	if c.secret != "" {
-		return c.secret == p.defaultUser.Password
+	switch login := p.defaultUser; {
+	case c.secret != "" && login.Password != "":
+		return c.secret == login.Password
+	case c.secret != "":
+		return p.matches(login.Hash, c.secret)
+	default:
+		return c.hash.Text != "" && c.hash.Text == login.Hash.Text || p.matches(c.hash, login.Password)
 	}
-	return p.matches(c.hash, p.defaultUser.Password)
 }
 
 func (p *planner) matches(hash password.Hash, secret string) bool {
@@ -170,7 +174,7 @@ func (p *planner) setPassword(e *entry, c *fsm.PutUser, given credentials) {
 
 // hasDefaultPassword reports whether u is the adopted default user and still has the configured
 // password.
-func hasDefaultPassword(adoptionOf func(user string) (fsm.Adoption, bool), login broker.DefaultLogin, u fsm.UserInfo) bool {
+func hasDefaultPassword(adoptionOf func(user string) (fsm.Adoption, bool), login auth.DefaultLogin, u fsm.UserInfo) bool {
 	adoption, adopted := adoptionOf(u.Name)
 	return adopted && !login.Active && u.Name == login.Name && u.Hash == adoption.Hash
 }

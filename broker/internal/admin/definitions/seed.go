@@ -50,7 +50,7 @@ func (l *Loader) replaceGuest(ctx context.Context, state *fsm.Machine, i *broker
 	isBuiltIn := func(it item) bool { return isGuest(it) && it.seedField("password") == auth.Guest }
 	named := l.seed.entries[users]
 	if l.keepGuest || len(named) == 0 || slices.ContainsFunc(named, isBuiltIn) ||
-		i.DefaultLogin() != (broker.DefaultLogin{Name: auth.Guest, Password: auth.Guest, Active: true}) {
+		i.DefaultLogin() != (auth.DefaultLogin{Name: auth.Guest, Password: auth.Guest, Active: true}) {
 		return nil
 	}
 	if err := awaitRecordLevel(ctx, state, i); err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/format/protocols"
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
+	"github.com/warrenmq/warren/broker/internal/socket/netio"
 )
 
 // loginFailed is RabbitMQ's reason for missing or wrong credentials.
@@ -115,7 +116,7 @@ func credentials(r *http.Request) (l auth.Login, ok bool) {
 }
 
 func authenticate(a Authenticator, r *http.Request, l auth.Login) (*auth.Identity, *Failure) {
-	l.Peer, l.Protocol = r.RemoteAddr, protocols.HTTP.Name()
+	l.Peer, l.Local, l.Protocol = r.RemoteAddr, netio.DialledAddr(r), protocols.HTTP.Name()
 	id, err := a.Authenticate(r.Context(), l)
 	switch {
 	case err == nil:

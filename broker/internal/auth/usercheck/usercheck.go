@@ -12,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/fsm"
 )
 
 const (
@@ -99,10 +100,17 @@ func (c *Checker) matches(question io.Reader) bool {
 // clients. Releases must agree on the result.
 func (c *Checker) digest(name string) [sha256.Size]byte {
 	if name == "" {
+		if c.users.FeatureLevel() >= fsm.LevelDefaultLogin {
+			return c.digest(auth.Guest)
+		}
 		d := c.users.AccessDefaults()
 		return sha256.Sum256(fmt.Appendf(nil, "%t %t", d.NewCluster, d.UsersCreated))
 	}
 	u, _ := c.users.User(name)
 	adoption, _ := c.users.Adoption(name)
-	return sha256.Sum256(fmt.Appendf(nil, "%d %x %x %x %x", u.Number, u.Algorithm, u.Hash, u.Tags, adoption.Hash))
+	record := fmt.Appendf(nil, "%d %x %x %x %x", u.Number, u.Algorithm, u.Hash, u.Tags, adoption.Hash)
+	if login := c.users.DefaultLogins().Current(); login.Hash != "" && (name == login.Name || name == auth.Guest) {
+		record = fmt.Appendf(record, " %x %x", login.Name, login.Hash) // it also decides whether guest exists
+	}
+	return sha256.Sum256(record)
 }

@@ -31,6 +31,9 @@ type Report struct {
 	// its flag. Older releases omit it.
 	Access map[string]uint16 `json:"access,omitempty"`
 
+	// OpenByDefault names the ports that are expected to need no credentials. Older releases omit it.
+	OpenByDefault string `json:"open_by_default,omitempty"`
+
 	// Problems lists what only this node can observe, the most important first. Older releases omit it.
 	Problems []Problem `json:"problems,omitempty"`
 

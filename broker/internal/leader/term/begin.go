@@ -42,10 +42,6 @@ func (d *Duties) Begin(ctx context.Context) (records []fsm.SessionRecord, cold b
 		}
 	}
 	if id := d.Node.ClusterID(); d.Machine.ClusterID() == "" && id != "" {
-		d.Users.SetFounder()
-		if err := d.markNewCluster(ctx); err != nil {
-			return nil, false, fmt.Errorf("mark the cluster as new: %w", err)
-		}
 		if _, err := d.System.Call(ctx, fsm.FoundCluster{ID: id}); err != nil {
 			return nil, false, fmt.Errorf("write the cluster id: %w", err)
 		}

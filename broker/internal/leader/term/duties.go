@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/internode/members"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
@@ -35,7 +34,6 @@ type Duties struct {
 	Clock      *proposer.Clock
 	WallClocks *WallClocks
 	Logger     *slog.Logger
-	Users      *auth.Directory
 	System     *proposer.Queue
 	Levels     *proposer.Queue // raises the feature level; must come from NewPriorityQueue
 	Term       uint64

@@ -41,7 +41,7 @@ func (d *Duties) RaiseFeatureLevel(ctx context.Context) error {
 		d.Logger.Info("raised the cluster feature level", "feature_level", target)
 	}
 	d.StartLinks()
-	return d.markNewCluster(ctx)
+	return nil
 }
 
 // raise submits all steps for one log entry. At a level in between, an import would skip definitions
@@ -74,15 +74,4 @@ func commonFeatureLevel(reports []cluster.MemberStatus, all []cluster.Member) ui
 		level = min(level, allowed[m.Server])
 	}
 	return level
-}
-
-// markNewCluster records that the cluster was formed by a release with access control, which
-// restricts anonymous access by default. It does nothing until the feature level allows that.
-func (d *Duties) markNewCluster(ctx context.Context) error {
-	mark := fsm.MarkNewCluster{}
-	if !d.Users.IsFounder() || d.Machine.AccessDefaults().NewCluster || d.Machine.CheckFeatureLevel(mark).Code != fsm.OK {
-		return nil
-	}
-	_, err := d.System.Call(ctx, mark)
-	return err
 }

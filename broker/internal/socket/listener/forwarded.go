@@ -16,7 +16,11 @@ func (c *conn) ForwardedFor(h http.Header) net.Addr {
 	if peer == netio.ProxyAddr(c.proxy) { // it may send a PROXY header, but has not
 		peer = c.Conn.RemoteAddr()
 	}
-	return forwardedClient(c.listener.port.HTTPProxies, peer, h.Values("X-Forwarded-For"))
+	client := forwardedClient(c.listener.port.HTTPProxies, peer, h.Values("X-Forwarded-For"))
+	if at, ok := client.(*net.TCPAddr); ok && netio.IsOwnHost(at.String(), c.LocalAddr().String()) {
+		return netio.ProxyAddr(at.AddrPort())
+	}
+	return client
 }
 
 // forwardedClient returns nil unless peer is one of the proxies. Each proxy appends its own peer to

@@ -30,8 +30,9 @@ func (l *Listener) AdaptHTTP(s *http.Server, exempt func(*http.Request) bool) {
 			refusePlainRequest(w, l.port.PlainReason)
 			return
 		}
-		r = r.WithContext(netio.WithTLS(r.Context(), info))
-		r.RemoteAddr = netio.RequestSource(c, r.Header).String() // net/http's ignores PROXY headers
+		// The addresses of net/http ignore PROXY headers.
+		r = r.WithContext(context.WithValue(netio.WithTLS(r.Context(), info), http.LocalAddrContextKey, c.LocalAddr()))
+		r.RemoteAddr = netio.RequestSource(c, r.Header).String()
 		next.ServeHTTP(w, r)
 	})
 }

@@ -57,7 +57,7 @@ func (c *conn) readProxyHeader() error {
 	case err != nil:
 		return c.refuseProxyHeader(fmt.Sprintf("it is invalid (%.200v); check the proxy's settings", err))
 	case source == nil:
-	case source.IP.IsLoopback() && !c.proxy.Addr().IsLoopback(): // local to another host
+	case netio.IsOwnHost(source.String(), destination.String()) && !c.proxy.Addr().IsLoopback(): // local to another host
 		c.endpoints.Store(&endpoints{netio.ProxyAddr(source.AddrPort()), destination})
 	default:
 		c.endpoints.Store(&endpoints{source, destination})

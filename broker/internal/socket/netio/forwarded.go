@@ -15,6 +15,23 @@ type ProxyAddr netip.AddrPort
 func (ProxyAddr) Network() string  { return "proxy" }
 func (a ProxyAddr) String() string { return netip.AddrPort(a).String() + " (proxy)" }
 
+// IsOwnHost reports whether a client is on the host that it has dialled: its address is a loopback
+// address or the dialled one. Both are HOST:PORT, and any other text is no address.
+func IsOwnHost(peer, dialled string) bool {
+	from, err := netip.ParseAddrPort(peer)
+	to, _ := netip.ParseAddrPort(dialled)
+	ip := from.Addr().Unmap()
+	return err == nil && (ip.IsLoopback() || ip == to.Addr().Unmap())
+}
+
+// DialledAddr returns the address to which the client of a request has connected, or "".
+func DialledAddr(r *http.Request) string {
+	if addr, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok {
+		return addr.String()
+	}
+	return ""
+}
+
 // ForwardedFor returns the client of a request on c if c comes from a listed HTTP proxy, or else nil.
 func ForwardedFor(c net.Conn, h http.Header) net.Addr {
 	if proxied, ok := c.(interface{ ForwardedFor(http.Header) net.Addr }); ok {
@@ -33,7 +50,7 @@ func RequestSource(c net.Conn, h http.Header) net.Addr {
 	at, _ := netip.ParseAddrPort(peer.String())
 	for name := range h {
 		forwarded := strings.HasPrefix(name, "X-Forwarded-") || name == "Forwarded" || name == "X-Real-Ip" || name == "Via"
-		if forwarded && at.Addr().IsLoopback() {
+		if forwarded && IsOwnHost(peer.String(), c.LocalAddr().String()) {
 			return ProxyAddr(at)
 		}
 	}

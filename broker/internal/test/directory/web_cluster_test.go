@@ -338,7 +338,7 @@ func TestServiceCanReplaceTheDefaultUser(t *testing.T) {
 	withWebSite(t, webservice.Config{Only: true}, func(t *testing.T, s *webSite) {
 		s.whoami("guest", "guest", 401, "")
 		s.whoami("guest", password, 200, `"management","policymaker"`)
-		if s.Leader().Broker().GuestExposed() {
+		if local, _ := s.Leader().Broker().GuestLogins(); local {
 			t.Error("the node would warn about a password that it does not accept")
 		}
 	}, func(c *server.Config) {

@@ -44,14 +44,14 @@ func Start(t testing.TB, size int, configure ...func(*server.Config)) *Cluster {
 }
 
 // Add starts a node that joins the cluster. By default it has a native and an AMQP port, admits
-// guest from any host, and keeps its files in memory, with log segments of 1 MiB. Each function in
-// configure that is not nil edits these settings once.
+// guest and anonymous clients from any host, and keeps its files in memory, with log segments of
+// 1 MiB. Each function in configure that is not nil edits these settings once.
 func (c *Cluster) Add(configure ...func(*server.Config)) *Node {
 	c.t.Helper()
 	id := fmt.Sprint("n", len(c.Nodes)+1)
 	n := &Node{ID: id, t: c.t, network: c.Net, host: &host{Machine: c.Net.Machine(id)}}
 	n.Config = server.Config{NativeAddr: id + ":5670", AMQPAddr: id + ":5672",
-		Broker: broker.Config{LoopbackUsers: []string{}},
+		Broker: broker.Config{LoopbackUsers: []string{}, Anonymous: "any", StatusOpen: true},
 		Cluster: cluster.Config{NodeID: id, RaftAddr: id + ":5680", GossipAddr: id + ":5690",
 			Network: n.host, Discovery: c.gossip.Join,
 			DataDir: "data", Files: vfs.NewMem(), Stable: stablestore.NewMem(), SegmentBytes: 1 << 20}}

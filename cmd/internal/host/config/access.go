@@ -9,15 +9,15 @@ import (
 	"github.com/warrenmq/warren/broker/server"
 )
 
-// guestPassword is the default value of --default-password.
+// guestPassword is the default user's password until another is given.
 const guestPassword = "guest"
 
 // Access holds the settings for logins, and for access without one.
 type Access struct {
 	DefaultPasswordFile string `env:"WARREN_DEFAULT_PASSWORD_FILE" placeholder:"FILE" group:"Clients" help:"File that holds the default user's password, in place of --default-password. It is read at startup."`
-	Anonymous           string `env:"WARREN_ANONYMOUS" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Which hosts get full access without a login: any, loopback (this host) or none. It applies to the Go client, the command line and the /v1 routes that make changes. If unset, a new cluster whose default user was given a password uses loopback, and none once it has another user. A cluster without that password, or upgraded from a release without users, uses any. With --auth-http-user-url, the default is always none."`
+	Anonymous           string `env:"WARREN_ANONYMOUS" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Which hosts get full access without a login: any, loopback or none. It applies to the Go client, the command line and the /v1 routes that make changes. If unset, they need no login on a node's own host while guest has the password guest, and get the rights of that user. With --auth-http-user-url, the default is none."`
 	AnonymousDefault    string `env:"WARREN_ANONYMOUS_DEFAULT" values:"any,loopback,none" placeholder:"MODE" group:"Clients" help:"Value to use if --anonymous and --auth-http-user-url are unset. A systemd unit sets this to choose a default that the settings file can still override."`
-	StatusAccess        string `env:"WARREN_STATUS_ACCESS" values:"open,login,metrics-port" default:"open" group:"Clients" help:"Who may read metrics, the status page and the cluster's state: open (anyone), login (users with the monitoring tag) or metrics-port (as login, but anyone may use --metrics-addr). Health checks are always open."`
+	StatusAccess        string `env:"WARREN_STATUS_ACCESS" values:"open,login,metrics-port" placeholder:"MODE" group:"Clients" help:"Who may read metrics, the status page and the cluster's state: open (anyone), login (users with the monitoring tag) or metrics-port (as login, but anyone may use --metrics-addr). If unset, the node's own host and --metrics-addr need no login, and other hosts need one, for metrics with the monitoring tag. Health checks are always open."`
 	EventAccess         string `env:"WARREN_EVENT_ACCESS" values:"monitoring,permitted" default:"monitoring" group:"Clients" help:"Who may bind to amq.rabbitmq.event, whose events concern all vhosts: monitoring (users with the read permission and the monitoring tag) or permitted (the read permission suffices, as in RabbitMQ)."`
 	RevokedShovels      string `env:"WARREN_REVOKED_SHOVELS" values:"stop,warn" default:"stop" group:"Clients" help:"What happens to a shovel or a federation link when the stored user who set it is deleted or loses the access that it needs: stop (its messages wait in the source) or warn (it keeps running and is reported). The leader's setting applies."`
 	NoLinks             bool   `env:"WARREN_NO_LINKS" group:"Clients" help:"Run no shovels or federation links on this node. Use it for a temporary copy of a data directory, which must not take messages from other brokers."`
@@ -43,13 +43,13 @@ func (s *Serve) checkAccess(c *check) {
 				"mqtt-password", "mqtt-certificate", "mqtt-anonymous", "stomp-password", "stomp-certificate", "stomp-anonymous")
 		}
 	}
-	c.oneOf("status-access", s.StatusAccess, "open", "login", "metrics-port")
+	c.oneOf("status-access", cmp.Or(s.StatusAccess, "open"), "open", "login", "metrics-port")
 	c.oneOf("event-access", s.EventAccess, "monitoring", "permitted")
 	c.oneOf("revoked-shovels", cmp.Or(s.RevokedShovels, "stop"), "stop", "warn")
 	if s.DefaultPasswordFile == "" || s.filePassword != "" { // a pipe can be read only once
 		return
 	}
-	if s.DefaultPassword != guestPassword {
+	if cmp.Or(s.DefaultPassword, guestPassword) != guestPassword {
 		c.add("default-password-file", "cannot be combined with --default-password; remove one of them")
 	} else {
 		s.filePassword = c.passwordFile("default-password-file", s.DefaultPasswordFile)
@@ -76,11 +76,10 @@ func (s *Serve) applyAccess(config *server.Config) {
 	config.Broker.Anonymous = cmp.Or(s.Anonymous, s.AnonymousDefault)
 	if s.httpAuthSettings().Enabled() { // any other default would bypass the service
 		config.Broker.Anonymous = cmp.Or(s.Anonymous, "none")
-	} else if s.openSingle && cmp.Or(s.filePassword, s.DefaultPassword) == guestPassword { // the default would be any
-		config.Broker.Anonymous = cmp.Or(config.Broker.Anonymous, "loopback")
 	}
 	config.Broker.RefusedLogins = s.RefuseLogins
 	config.Broker.StatusLogin = s.StatusAccess == "login" || s.StatusAccess == "metrics-port"
+	config.Broker.StatusOpen = s.StatusAccess == "open"
 	config.Broker.EventsWithoutTag = s.EventAccess == "permitted"
 	config.Broker.KeepRevokedShovels = s.RevokedShovels == "warn"
 	config.NoLinks = s.NoLinks

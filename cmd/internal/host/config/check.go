@@ -58,6 +58,7 @@ func (s *Serve) AfterApply(ctx *kong.Context) error {
 	s.WebSocketOrigins = slices.DeleteFunc(s.WebSocketOrigins, func(o string) bool { return o == "" })
 	s.applyHosts(func(flag string) bool { return IsGiven(ctx, flag) })
 	s.applyStateDirectory(ctx)
+	s.userGiven, s.passwordGiven = IsGiven(ctx, "default-user"), IsGiven(ctx, "default-password")
 	s.diskTimeoutGiven = IsGiven(ctx, "disk-timeout")
 	return nil
 }
@@ -133,10 +134,10 @@ func (s *Serve) Problems() []string {
 }
 
 func (s *Serve) checkClients(c *check) {
-	if s.DefaultUser == "" || len(s.DefaultUser) > maxUserBytes {
+	if s.userGiven && s.DefaultUser == "" || len(s.DefaultUser) > maxUserBytes {
 		c.add("default-user", "must be 1 to %d bytes", maxUserBytes)
 	}
-	if s.DefaultPassword == "" {
+	if s.passwordGiven && s.DefaultPassword == "" {
 		c.add("default-password", "must not be empty")
 	}
 	if len(s.LoopbackUsers) == 0 || slices.Contains(s.LoopbackUsers, "") || slices.Contains(s.LoopbackUsers, noUsers) && len(s.LoopbackUsers) > 1 {

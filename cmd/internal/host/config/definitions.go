@@ -1,12 +1,6 @@
 package config
 
-import (
-	"os"
-
-	"github.com/alecthomas/kong"
-
-	"github.com/warrenmq/warren/broker/server"
-)
+import "github.com/warrenmq/warren/broker/server"
 
 // Definitions holds the settings for the import of definitions at startup, and for new objects.
 type Definitions struct {
@@ -15,23 +9,10 @@ type Definitions struct {
 	DefaultQueueType string `env:"WARREN_DEFAULT_QUEUE_TYPE" values:"classic,quorum,stream" placeholder:"TYPE" group:"Clients" help:"Type of new queues that are declared without x-queue-type, in vhosts without a default type of their own: classic, quorum or stream. Use the same value on every node."`
 	RelaxedRedeclare bool   `env:"WARREN_RELAXED_REDECLARE" group:"Clients" help:"Let clients redeclare a quorum queue as a classic one. Use the same value on every node."`
 	VhostDefaults    string `env:"WARREN_VHOST_DEFAULTS" placeholder:"JSON" group:"Clients" help:"List of the limits and operator policies that new vhosts get; see docs/operate/shared-clusters.md. Use the same value on every node."`
-
-	defaultUserChosen bool // a flag, variable or settings file names the default user or its password
-}
-
-// AfterApply is Kong's hook after all values are set. It tells a chosen guest from the built-in one.
-func (d *Definitions) AfterApply(ctx *kong.Context) error {
-	d.defaultUserChosen = os.Getenv("WARREN_DEFAULT_USER")+os.Getenv("WARREN_DEFAULT_PASSWORD") != ""
-	for _, p := range ctx.Path {
-		if p.Flag != nil && (p.Flag.Name == "default-user" || p.Flag.Name == "default-password") {
-			d.defaultUserChosen = true
-		}
-	}
-	return nil
 }
 
 func (s *Serve) applyDefinitions(config *server.Config) {
 	config.Broker.Defaults.QueueType, config.Broker.Defaults.RelaxedRedeclare = s.DefaultQueueType, s.RelaxedRedeclare
 	config.Definitions = server.Definitions{Path: s.LoadDefinitions, VhostDefaults: s.VhostDefaults,
-		KeepGuest: s.defaultUserChosen || s.DefaultPasswordFile != ""}
+		KeepGuest: s.DefaultUser+s.DefaultPassword+s.DefaultPasswordFile != ""}
 }

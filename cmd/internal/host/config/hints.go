@@ -19,9 +19,11 @@ func (s *Serve) Hints(native, amqp, amqps, http string) string {
 		}
 		amqp, secure = net.JoinHostPort(cmp.Or(host, "localhost"), port), "s"
 	}
-	password := "the configured password"
-	if cmp.Or(s.filePassword, s.DefaultPassword) == guestPassword {
-		password = "the password " + guestPassword
+	login := `"guest" with the password guest, unless the cluster was given another`
+	if password := cmp.Or(s.filePassword, s.DefaultPassword, guestPassword); password != guestPassword {
+		login = fmt.Sprintf("%q with the configured password", cmp.Or(s.DefaultUser, "guest"))
+	} else if cmp.Or(s.DefaultUser, "guest") != "guest" {
+		login = fmt.Sprintf("%q with its password", s.DefaultUser)
 	}
 	text := ""
 	if amqp != "" {
@@ -31,7 +33,7 @@ func (s *Serve) Hints(native, amqp, amqps, http string) string {
 		text += fmt.Sprintf("Web console:   http%s://%s/\n", secure, cmp.Or(s.AdvertiseHTTP, http))
 	}
 	if s.LoadDefinitions == "" && !s.AuthHTTPOnly { // either can replace the default user
-		text += fmt.Sprintf("Login:         %q with %s\n", s.DefaultUser, password)
+		text += "Login:         " + login + "\n"
 	}
 	return text + fmt.Sprintf("Commands:      export WARREN_SERVERS=%s\n", cmp.Or(s.AdvertiseNative, native))
 }

@@ -7,7 +7,7 @@ import (
 
 func TestHints(t *testing.T) {
 	for _, c := range []struct{ flags, amqps, want string }{
-		{"", "", "Web console:   http://127.0.0.1:15672/\nLogin:         \"guest\" with the password guest\n"},
+		{"", "", "Web console:   http://127.0.0.1:15672/\nLogin:         \"guest\" with the password guest, unless the cluster was given another\n"},
 		{"--default-user=admin --default-password=horse", "", `"admin" with the configured password`},
 		{"--default-password-file=" + write(t, "password", "horse"), "", "the configured password"},
 		{"--bind=0.0.0.0 --advertise=mq", "", "WARREN_SERVERS=mq:5670\n"},

@@ -103,7 +103,7 @@ func (s *Serve) advertiseHostName() {
 	for _, e := range s.endpoints() {
 		host, port, err := splitAddress(*e.listen)
 		if err == nil && port != 0 && isWildcard(host) && e.isForClients() && *e.advertise == "" {
-			*e.advertise, s.openSingle = net.JoinHostPort(ownHostName(), strconv.Itoa(int(port))), true
+			*e.advertise = net.JoinHostPort(ownHostName(), strconv.Itoa(int(port)))
 		}
 	}
 }

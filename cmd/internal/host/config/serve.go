@@ -35,8 +35,8 @@ type Serve struct {
 	AdvertiseRaft   string `env:"WARREN_ADVERTISE_RAFT" placeholder:"HOST:PORT" group:"Addresses" help:"Raft address that other nodes dial. A wildcard --raft-addr needs this or --advertise."`
 	AdvertiseGossip string `env:"WARREN_ADVERTISE_GOSSIP" placeholder:"HOST:PORT" group:"Addresses" help:"Gossip address that other nodes dial. A wildcard --gossip-addr needs this or --advertise."`
 
-	DefaultUser     string   `env:"WARREN_DEFAULT_USER" default:"guest" placeholder:"NAME" group:"Clients" help:"Name of the built-in administrator. Use the same value on every node."`
-	DefaultPassword string   `env:"WARREN_DEFAULT_PASSWORD" binary:"" default:"guest" placeholder:"TEXT" group:"Clients" help:"Password of the default user. Prefer --default-password-file or the environment, since every process on the host can read flags."`
+	DefaultUser     string   `env:"WARREN_DEFAULT_USER" placeholder:"NAME" group:"Clients" help:"Name of the built-in administrator, which is guest at first. Another name needs a password. The cluster stores both."`
+	DefaultPassword string   `env:"WARREN_DEFAULT_PASSWORD" binary:"" placeholder:"TEXT" group:"Clients" help:"Password of the default user, which is guest at first. A password that the cluster has never had replaces the stored one. Prefer --default-password-file or the environment, since every process on the host can read flags."`
 	LoopbackUsers   []string `env:"WARREN_LOOPBACK_USERS" sep:"," default:"guest" placeholder:"NAME" group:"Clients" help:"Comma-separated users who may log in only from this host. Use none to allow remote logins for all users."`
 	ConsumerTimeout Duration `env:"WARREN_CONSUMER_TIMEOUT" default:"0s" group:"Clients" help:"How long a delivery may stay unacknowledged before it is requeued and its consumer cancelled; 0s disables the timeout. x-consumer-timeout on a consumer or queue takes precedence."`
 
@@ -83,7 +83,8 @@ type Serve struct {
 	diskTimeoutGiven bool     // an explicit value also sets the timeout for other files
 	warnings         []string // messages about ignored input
 
-	openSingle        bool     // a single node listens on a wildcard address that it does not advertise
+	userGiven, passwordGiven bool // an empty --default-user or --default-password is an error
+
 	nodePortsIfNeeded bool     // no setting gives Raft or gossip an address, except for --bind
 	hostProblems      []string // errors in --bind and --advertise
 	applied           bool     // AfterApply has run; Kong calls it once more for each struct that embeds Serve

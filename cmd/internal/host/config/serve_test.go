@@ -91,7 +91,7 @@ func TestLoopbackUsers(t *testing.T) {
 			t.Fatal(p)
 		}
 		got := s.Config(nil, "").Broker
-		if got.DefaultUser != "guest" || got.DefaultPassword != "guest" || got.LoopbackUsers == nil || !slices.Equal(got.LoopbackUsers, c.want) {
+		if got.DefaultUser != "" || got.DefaultPassword != "" || got.LoopbackUsers == nil || !slices.Equal(got.LoopbackUsers, c.want) {
 			t.Errorf("%v: %+v", c.flags, got)
 		}
 	}

@@ -64,12 +64,12 @@ func Host(ctx context.Context, c server.Config, valid bool) []diagnosis.Result {
 	}
 	return slices.Concat(results, checkAddresses(ctx, c), peers,
 		diagnosis.Skip("only running nodes report their clocks; run this command again after the start", diagnosis.Clock),
-		checkFiles(c), keys, []diagnosis.Result{diagnosis.JudgeExposure(c.Exposure())})
+		checkFiles(c), keys, []diagnosis.Result{judgeExposure(c)})
 }
 
 // Joining checks a running node that is not in a cluster yet, and so has no members to report.
 func Joining(ctx context.Context, c server.Config) []diagnosis.Result {
-	return append(checkJoin(ctx, c), diagnosis.JudgeExposure(c.Exposure()))
+	return append(checkJoin(ctx, c), judgeExposure(c))
 }
 
 func checkFiles(c server.Config) []diagnosis.Result {
@@ -177,4 +177,9 @@ func judgePeer(address string, took time.Duration, err error) diagnosis.Result {
 		return diagnosis.Found(diagnosis.Peers, "%s does not resolve: %v", address, err).As(diagnosis.Fail, "correct --join, or add the name to DNS")
 	}
 	return diagnosis.Found(diagnosis.Peers, "%s is unreachable: %v", address, err).As(diagnosis.Fail, "check --join, the route to that host and its firewall")
+}
+
+func judgeExposure(c server.Config) diagnosis.Result {
+	e := c.Exposure()
+	return diagnosis.JudgeExposure(e.Warning, e.Expected)
 }

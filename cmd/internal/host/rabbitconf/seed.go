@@ -41,6 +41,8 @@ func (t *translator) defaultUser() {
 		t.Secrets["default-password-file"] = ""
 		t.note(entry{where: definitions.Origin}, "unlike RabbitMQ, warren serve has a default administrator "+
 			"besides the definitions' users; choose a password for it")
+	} else if user != guest { // warren serve assumes no password for a renamed user
+		t.Secrets["default-password-file"] = password
 	}
 	for _, e := range t.all(firstStartKeys) {
 		switch {

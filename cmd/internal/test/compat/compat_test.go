@@ -210,7 +210,7 @@ func open(t *testing.T, dir string, v variant, configure ...func(*server.Config)
 		HTTPAddr:   "n1:15672",
 		MQTT:       server.MQTT{Addr: "n1:1883"},
 		Logger:     slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
-		Broker:     broker.Config{LoopbackUsers: []string{}},
+		Broker:     broker.Config{LoopbackUsers: []string{}, Anonymous: "any", StatusOpen: true},
 		Cluster: cluster.Config{DataDir: dir, LogStore: v.logStore, SegmentBytes: 1 << 20, BootstrapExpect: 1,
 			RaftAddr: "n1:5680", Network: network.Machine("n1"), Discovery: clustertest.NewDirectory().Join},
 	}
