@@ -30,7 +30,7 @@ type FileSource interface {
 // snapshot is the whole state at one index, captured by reference.
 type snapshot struct {
 	msgstore.Snapshot
-	view    *stateView // from which State is encoded
+	key     *string // the console's key in the view from which State is encoded
 	index   uint64
 	trashed uint64 // messages
 	written func() // records that the snapshot's messages are in files
@@ -124,7 +124,7 @@ func (m *Machine) takeSnapshot() (*snapshot, error) {
 // captureSnapshot implements takeSnapshot, appending to the given buffers. The caller must hold m.mu.
 func captureSnapshot(m *Machine, queues []queueView, messages []msgstore.QueueView) *snapshot {
 	files, view := m.files, stateOf(m).viewWithoutQueues()
-	s := &snapshot{view: view, index: view.index, trashed: stateOf(m).trash.Sizes().Count}
+	s := &snapshot{key: &view.console.Key, index: view.index, trashed: stateOf(m).trash.Sizes().Count}
 	s.State, s.Files, s.Views, view.queues = view.pieces, files, messages, queues
 	add := func(q *queue) {
 		s.Views = append(s.Views, q.messages.View(q.number))

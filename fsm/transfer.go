@@ -217,7 +217,7 @@ func (m *Machine) ExportIntact(open func(ExportHead) (io.Writer, error)) error {
 	}
 	defer s.release()
 	defer s.PinLog()()
-	s.view.console.Key = "" // see ConsoleKey
+	*s.key = "" // see ConsoleKey
 	manifest := s.PlanBackup()
 	var length byteCounter
 	_ = manifest.Write(&length) // a byteCounter never fails
