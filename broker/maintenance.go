@@ -30,6 +30,7 @@ func (l *leadership) maintain(ctx context.Context) {
 		if !l.restoring.Load() { // the restored queues have another clock
 			l.duties.DropAbandoned()
 			l.duties.ScaleLimits(ctx)
+			l.duties.CreateConsoleKey(ctx)
 		}
 		l.expireDeliveries()
 		l.expireTokens()

@@ -114,14 +114,19 @@ func TestProviderLoginRenewalAndLogout(t *testing.T) {
 					session{a.Token, last.cookie}.on(w.next()).Expect("GET", "/api/whoami", "", 200, `"name":"bob"`)
 				}
 
-				last.on(w.next()).Expect("DELETE", websession.Path, last.renewal(), 204, "")
-				refusal := last.on(w.next()).Expect("POST", renewPath, last.renewal(), 401, "invalid_grant")
+				refusal := last.on(w.next()).Expect("POST", renewPath, first.renewal(), 401, "invalid_grant")
 				requests := w.issuer.Requests()
 				for _, hidden := range []string{clientSecret, requests[len(requests)-1].Get("refresh_token")} {
 					if strings.Contains(refusal.Body, hidden) || w.log.Count(hidden) > 0 {
 						t.Errorf("%s is in the log or in %s", hidden, refusal.Body)
 					}
 				}
+
+				last.on(w.next()).Expect("DELETE", websession.Path, last.renewal(), 204, "")
+				if requests = w.issuer.Requests(); !requests[len(requests)-1].Has("token") {
+					t.Error("the logout has not revoked the refresh token")
+				}
+				last.on(w.next()).Expect("POST", renewPath, last.renewal(), 401, "has ended")
 			})
 		})
 	}
@@ -211,7 +216,8 @@ func TestProviderOutage(t *testing.T) {
 		}
 		w.issuer.SetDown(false)
 		time.Sleep(5 * time.Second)
-		w.step(s.on(w.next()), renewPath, s.renewal())
+		s.on(w.next()).Expect("POST", renewPath, s.renewal(), 401, "has ended")
+		s.on(w.next()).Expect("DELETE", websession.Path, s.renewal(), 204, "")
 	})
 }
 

@@ -51,6 +51,8 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 	leader := relay.NewWeb(s.broker, s.node, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if path := r.URL.EscapedPath(); path == httpapi.TransferLeaderPath || strings.HasPrefix(path, membersPath) {
 			own.ServeHTTP(w, r)
+		} else if path == websession.Path {
+			websession.EndOnLeader(s.broker).ServeHTTP(w, r)
 		} else {
 			here.ServeHTTP(w, r)
 		}
@@ -79,7 +81,7 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 		}
 	})
 	sessions := websession.Config{Access: s.broker, NodeID: s.node.Self().NodeID, Version: s.config.Cluster.Version,
-		Provider: s.provider}
+		Provider: s.provider, Leader: leader}
 	web := httpapi.NewServer(websession.Site(s.config.HTTP).Wrap(websession.Wrap(sessions, routes)))
 	web.RegisterOnShutdown(stop)
 	return web, leader

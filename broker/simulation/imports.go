@@ -56,15 +56,16 @@ const definitionsTemplate = `{
 const messageTemplate = `{"routing_key": "%[1]d", "payload": "%[1]d", "payload_encoding": "string",
 "properties": {"delivery_mode": 2, "headers": {"x-delay": %[2]d, "x-deduplication-header": "%[1]d"}}}`
 
-// importer imports definitions and publishes over HTTP. It never resends a request, and uses a new
-// number for each, so a request that takes effect late cannot undo a confirmed one.
+// importer imports definitions, publishes and logs out over HTTP. It never resends a request, and uses
+// a new number for each, so a request that takes effect late cannot undo a confirmed one.
 type importer struct {
 	workload *Workload
 	name     string
 	rand     *rand.Rand
 	web      http.Client
 
-	imports, messages []int // the numbers of the confirmed requests
+	imports, messages []int    // the numbers of the confirmed requests
+	logouts           []string // the sessions of the confirmed logouts
 }
 
 // importDefinitions starts an importer that runs until the publishing phase ends. Its fields may be
@@ -82,6 +83,9 @@ func (w *Workload) importDefinitions(name string, r *rand.Rand) *importer {
 				}
 			} else if im.post("exchanges/imported/later/publish", fmt.Sprintf(messageTemplate, n, r.IntN(500))) {
 				im.messages = append(im.messages, n)
+			}
+			if n%8 == 7 {
+				im.logOut(w.cluster.Names()[n%Nodes])
 			}
 			pause(w.producing, time.Duration(r.IntN(800))*time.Millisecond)
 		}
@@ -139,14 +143,14 @@ func (im *importer) missing(m *fsm.Machine) string {
 	return ""
 }
 
-// compareImports waits until every node has the confirmed imports and annotations, and the shovels
-// have moved the confirmed messages.
+// compareImports waits until every node has the confirmed imports, annotations and logouts, and the
+// shovels have moved the confirmed messages.
 func (n *Nemesis) compareImports(im *importer) {
 	for deadline := time.Now().Add(drainTimeout); ; time.Sleep(poll) {
 		n.checkNodes()
 		missing := func(i int) string {
 			m := n.cluster.Server(i).Machine()
-			return cmp.Or(im.missing(m), n.annotator.missing(m))
+			return cmp.Or(im.missing(m), n.annotator.missing(m), im.missingLogout(n.cluster.Server(i).Broker().LoggedOut))
 		}
 		lacking := slices.DeleteFunc(n.cluster.Up(), func(i int) bool { return missing(i) == "" })
 		if len(lacking) == 0 {

@@ -23,6 +23,8 @@ type State interface {
 	AccessDefaults() fsm.AccessDefaults
 	Permission(vhost uint64, user string) (fsm.PermissionInfo, bool)
 	UserTopicPermissions(vhost uint64, user string) []fsm.TopicPermissionInfo
+	ConsoleKey() string
+	LoggedOut(session uint64) bool
 }
 
 // Settings holds a node's own access settings.
@@ -63,6 +65,9 @@ var administratorTags = []string{AdministratorTag}
 func (d *Directory) Resolve(id *Identity) (*Principal, error) {
 	if id.token != nil && id.Expired(time.Now()) {
 		return nil, errors.New("the access token has expired")
+	}
+	if id.console != 0 && d.state.LoggedOut(id.console) {
+		return nil, errors.New(sessionEnded)
 	}
 	number := id.number
 	switch id.kind {

@@ -24,6 +24,7 @@ type Identity struct {
 
 	service *webservice.User // of a serviceUser
 	session *loginSession    // nil unless OpenLogins may remember the identity; not encoded
+	console uint64           // the digest of Login.Session for a request of the console, or 0; not encoded
 }
 
 // identityKind is part of the encoding, so its numbers must not change.

@@ -38,7 +38,7 @@ func expectRoundTrip(t testing.TB, id *Identity) []byte {
 }
 
 func TestIdentitySurvivesEncoding(t *testing.T) {
-	if n := reflect.TypeFor[Identity]().NumField(); n != 9 {
+	if n := reflect.TypeFor[Identity]().NumField(); n != 10 {
 		t.Fatalf("Identity has %d fields: encode the new ones", n)
 	}
 	expectRoundTrip(t, &Identity{Name: "a", kind: storedUser, alias: "a@example.com"})

@@ -26,6 +26,7 @@ const (
 	ByCertificate               // User comes from a verified client certificate; "" if there is none
 	Anonymously
 	Malformed // the mechanism is unknown or the credentials cannot be parsed; always refused
+	ByTicket  // Secret comes from Directory.Ticket
 )
 
 // Login is one attempt to log in.
@@ -170,7 +171,7 @@ func (a *Authenticator) Authenticate(ctx context.Context, l Login) (*Identity, *
 	case l.Method == Malformed:
 		err = refuse("unsupported mechanism or malformed credentials")
 	default:
-		id, err = a.checkSession(ctx, l)
+		id, err = a.checkConsole(ctx, l)
 	}
 	if err != nil {
 		a.audit.loginFailed(l, err)

@@ -41,6 +41,8 @@ func (s *oneUser) User(name string) (fsm.UserInfo, bool) {
 func (s *oneUser) Users() []fsm.UserInfo              { return []fsm.UserInfo{s.user} }
 func (*oneUser) Adoption(string) (fsm.Adoption, bool) { return fsm.Adoption{}, false }
 func (*oneUser) DefaultLogins() fsm.DefaultLogins     { return nil }
+func (*oneUser) ConsoleKey() string                   { return "0123456789abcdef0123456789abcdef" }
+func (*oneUser) LoggedOut(uint64) bool                { return false }
 func (*oneUser) FeatureLevel() uint16                 { return 0 }
 func (*oneUser) AccessDefaults() fsm.AccessDefaults   { return fsm.AccessDefaults{} }
 

@@ -1,17 +1,17 @@
-// Package websession keeps a browser logged in without any state on the nodes.
+// Package websession keeps a browser logged in on every node.
 //
-// At login, a node encrypts the request's credentials with a new random key. The page gets the
-// ciphertext, and sends it in the Warren-Session header. The key goes into a cookie that scripts
-// cannot read. Any node can decrypt a request that has both, and then treats it as if it had
-// carried the credentials. So a session survives restarts and leader changes, and ends when the
-// password changes. Scripts cannot recover the password, and a cross-site request, which has at
-// most the cookie, is not logged in. The cipher is AES-256-GCM.
+// At login, a node encrypts credentials with a new random key. The page gets the ciphertext, and
+// sends it in the Warren-Session header. The key goes into a cookie that scripts cannot read. Any
+// node can decrypt a request that has both, and then treats it as if it had carried the credentials.
+// A cross-site request, which has at most the cookie, is not logged in. The cipher is AES-256-GCM.
 //
-// The console matters most when the cluster is in trouble, which rules out the usual designs.
-// Sessions in a node's memory end with the node and do not work behind a load balancer, and
-// replicated ones need a leader. Signed tokens need a shared secret and a way to replace it. The
-// cost is that one session cannot be revoked by itself, and that both halves together reveal the
-// password.
+// If Warren has checked the password, the credentials are a ticket of package auth. LDAP, the web
+// service and the token issuer need the original credentials again, as do all nodes until the
+// cluster has reached fsm.LevelLogouts.
+//
+// The console matters most when the cluster is in trouble, so a login writes nothing and needs no
+// leader. Only a logout is replicated, under the hash of the session's key. The cost is a secret in
+// the replicated state: with it and a user's password hash, a ticket can be forged.
 //
 // A login at an OAuth 2 provider yields such a session with the access token as its credentials.
 // The page also gets the refresh token, sealed with the same key, and sends it only to renew the

@@ -1,6 +1,7 @@
 package websession
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
@@ -19,18 +20,23 @@ const Path = "/v1/session"
 
 var errNoTag = errors.New("the console needs one of the tags management, policymaker, monitoring and administrator")
 
-// Access checks logins against this node's state, so it needs no leader. *broker.Broker implements
-// it.
+// Access checks logins against this node's state, so only LogOut needs the leader. *broker.Broker
+// implements it.
 type Access interface {
 	httpauth.Authenticator
 	Principal(id *auth.Identity) (*auth.Principal, error)
 	StatusNeedsLogin() bool
 	AuditRefusal(id *auth.Identity, client broker.Client, request string, err error)
+	Ticket(id *auth.Identity, session string, expires time.Time) string
+	LoggedOut(session string) bool
+	LogOut(ctx context.Context, id *auth.Identity) error
+	AwaitMembers(ctx context.Context) (missing []string)
 }
 
 // Config holds what Wrap needs. NodeID and Version are shown to users who are logged in.
 type Config struct {
 	Access          Access
+	Leader          http.Handler // takes a request for Path to the leader's EndOnLeader
 	NodeID, Version string
 	Provider        *oauth.Client // nil if the console offers no login at an identity provider
 }
@@ -97,7 +103,7 @@ func (e *endpoint) describe(w http.ResponseWriter, r *http.Request) {
 			session.OAuth = "required"
 		}
 	}
-	switch user, failure := e.user(r); {
+	switch _, user, failure := e.user(r); {
 	case failure == nil:
 		session.User = &userBody{user.Name, append([]string{}, user.Tags...)}
 		session.StatusAccess = session.StatusAccess || user.Is(auth.Monitoring)
@@ -114,30 +120,39 @@ func (e *endpoint) logIn(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusForbidden, errorBody{"forbidden", "the console accepts only logins at the identity provider"})
 		return
 	}
-	if _, failure := e.user(r); failure != nil {
+	credentials := r.Header.Get("Authorization")
+	if strings.HasPrefix(credentials, httpauth.TicketScheme) { // the new session would outlast a logout
+		writeFailure(w, httpauth.Unauthorized("a session cannot begin another; log in with a password"))
+		return
+	}
+	id, _, failure := e.user(r)
+	if failure != nil {
 		writeFailure(w, failure)
 		return
 	}
-	key := newKey()
+	key, expires := newKey(), time.Now().Add(lifetime)
+	if ticket := e.Access.Ticket(id, sessionID(key), expires); ticket != "" {
+		credentials = httpauth.TicketScheme + ticket
+	}
 	setCookie(w, r, cookieName(r), key, int(lifetime.Seconds()))
-	writeJSON(w, http.StatusOK, tokenBody{Token: seal(r.Header.Get("Authorization"), key, time.Now().Add(lifetime))})
+	writeJSON(w, http.StatusOK, tokenBody{Token: seal(credentials, key, expires)})
 }
 
-// user returns the request's user if it may use the management API.
-func (e *endpoint) user(r *http.Request) (*auth.Principal, *httpauth.Failure) {
+// user returns the request's login and user if it may use the management API.
+func (e *endpoint) user(r *http.Request) (*auth.Identity, *auth.Principal, *httpauth.Failure) {
 	id, failure := httpauth.Login(e.Access, r)
 	if failure != nil {
-		return nil, failure
+		return nil, nil, failure
 	}
 	user, err := e.Access.Principal(id)
 	switch {
 	case err != nil:
-		return nil, httpauth.Unauthorized(err.Error())
+		return nil, nil, httpauth.Unauthorized(err.Error())
 	case !user.Is(auth.Management):
 		e.Access.AuditRefusal(id, broker.Client{Peer: r.RemoteAddr, Protocol: protocols.HTTP.Name()}, r.Method+" "+Path, errNoTag)
-		return nil, httpauth.Unauthorized(errNoTag.Error())
+		return nil, nil, httpauth.Unauthorized(errNoTag.Error())
 	}
-	return user, nil
+	return id, user, nil
 }
 
 func writeFailure(w http.ResponseWriter, f *httpauth.Failure) {

@@ -1,20 +1,19 @@
 package websession
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
 	"github.com/warrenmq/warren/broker/internal/socket/netio"
 )
 
 const (
 	tokenHeader = "Warren-Session"
-	lifetime    = 8 * time.Hour
+	lifetime    = auth.SessionLifetime
 )
 
 // Wrap returns a handler that serves Path and the login at the identity provider, and passes other
@@ -48,15 +47,15 @@ func Wrap(c Config, next http.Handler) http.Handler {
 func withCredentials(r *http.Request, token string) *http.Request {
 	key, err := r.Cookie(cookieName(r))
 	r = r.Clone(r.Context())
-	for _, name := range []string{"Authorization", "Cookie", tokenHeader} {
+	for _, name := range []string{"Authorization", "Cookie", tokenHeader, httpauth.SessionHeader} {
 		r.Header.Del(name)
 	}
 	if err != nil {
 		return r
 	}
+	r.Header.Set(httpauth.SessionHeader, sessionID(key.Value))
 	if credentials := unseal(token, key.Value, time.Now()); isHeaderValue(credentials) {
 		r.Header.Set("Authorization", credentials)
-		r.Header.Set(httpauth.SessionHeader, fmt.Sprintf("%x", sha256.Sum256([]byte(token))))
 	}
 	return r
 }

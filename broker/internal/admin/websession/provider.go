@@ -1,7 +1,6 @@
 package websession
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -131,7 +130,7 @@ func (e *endpoint) finish(w http.ResponseWriter, r *http.Request, body providerR
 	}
 	r = r.Clone(r.Context())
 	r.Header.Set("Authorization", "Bearer "+grant.Access)
-	if _, failure := e.user(r); failure != nil {
+	if _, _, failure := e.user(r); failure != nil {
 		writeFailure(w, failure)
 		return
 	}
@@ -143,7 +142,7 @@ func (e *endpoint) finish(w http.ResponseWriter, r *http.Request, body providerR
 // new refresh token.
 func (e *endpoint) renew(w http.ResponseWriter, r *http.Request, body providerRequest) {
 	refresh, key := refreshToken(r, body)
-	if refresh.Text == "" {
+	if refresh.Text == "" || e.Access.LoggedOut(sessionID(key)) {
 		writeJSON(w, http.StatusUnauthorized, errorBody{"not_authorized", "the session has ended; log in again"})
 		return
 	}
@@ -159,29 +158,6 @@ func (e *endpoint) renew(w http.ResponseWriter, r *http.Request, body providerRe
 		return
 	}
 	writeGrant(w, r, key, grant)
-}
-
-// logOut deletes the cookie in any case, but fails if the refresh token may still be valid.
-func (e *endpoint) logOut(w http.ResponseWriter, r *http.Request) {
-	body, _ := readRequest(w, r) // the body is optional
-	setCookie(w, r, cookieName(r), "", -1)
-	refresh, _ := refreshToken(r, body)
-	if refresh.Text == "" || e.Provider == nil {
-		w.WriteHeader(http.StatusNoContent)
-		return
-	}
-	release := e.admit(r)
-	if release == nil {
-		writeBusy(w)
-		return
-	}
-	defer release()
-	if err := e.Provider.Revoke(context.WithoutCancel(r.Context()), r.Header.Get("Origin"), refresh); err != nil {
-		writeJSON(w, http.StatusServiceUnavailable, errorBody{"service_unavailable",
-			"the identity provider has not revoked the refresh token: " + err.Error()})
-		return
-	}
-	w.WriteHeader(http.StatusNoContent)
 }
 
 // refreshToken returns the session's refresh token and key, or zero values if the request lacks either.
@@ -234,7 +210,7 @@ func (e *endpoint) admit(r *http.Request) (release func()) {
 	if release = e.anyone.acquire(); release != nil {
 		return release
 	}
-	if _, failure := e.user(withCredentials(r, r.Header.Get(tokenHeader))); failure != nil {
+	if _, _, failure := e.user(withCredentials(r, r.Header.Get(tokenHeader))); failure != nil {
 		return nil
 	}
 	return e.users.acquire()

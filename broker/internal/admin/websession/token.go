@@ -4,8 +4,10 @@ import (
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
+	"fmt"
 	"time"
 )
 
@@ -20,6 +22,13 @@ func newKey() string {
 	secret := make([]byte, keyBytes)
 	rand.Read(secret) // never fails
 	return encoding.EncodeToString(secret)
+}
+
+// sessionID identifies the session of a key, through all renewals. It uses the key's bytes, because
+// several texts decode to them.
+func sessionID(key string) string {
+	secret, _ := encoding.DecodeString(key) // an invalid key opens no session
+	return fmt.Sprintf("%x", sha256.Sum256(secret))
 }
 
 // seal encrypts credentials, such as the value of an Authorization header. It returns "" if the key

@@ -20,6 +20,9 @@ const loginFailed = "Login failed"
 // only what a login at the console would give.
 const SessionHeader = "Warren-Session-Id"
 
+// TicketScheme precedes a ticket in the Authorization header; see auth.Directory.Ticket.
+const TicketScheme = "Warren-Ticket "
+
 // Authenticator checks logins. *broker.Broker implements it.
 type Authenticator interface {
 	Authenticate(ctx context.Context, l auth.Login) (*auth.Identity, *auth.LoginError)
@@ -30,6 +33,8 @@ type Failure struct {
 	Status int    // 401, 429 or 503
 	Code   string // names the status in an error body
 	Reason string // safe to send to the client
+	// OnlyLoopback is set if the login could succeed from a loopback address.
+	OnlyLoopback bool
 
 	retryAfter time.Duration
 	bearer     bool // the client sent a Bearer token
@@ -108,6 +113,9 @@ func credentials(r *http.Request) (l auth.Login, ok bool) {
 	if user, secret, ok := r.BasicAuth(); ok {
 		return auth.Login{Method: auth.ByPassword, User: user, Secret: secret}, true
 	}
+	if ticket, ok := strings.CutPrefix(r.Header.Get("Authorization"), TicketScheme); ok {
+		return auth.Login{Method: auth.ByTicket, Secret: ticket}, true
+	}
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if token = strings.TrimSpace(token); token == "" || !strings.EqualFold(scheme, "Bearer") {
 		return auth.Login{}, false
@@ -133,6 +141,6 @@ func authenticate(a Authenticator, r *http.Request, l auth.Login) (*auth.Identit
 	if err.Detail != "" {
 		f.Reason += ": " + err.Detail
 	}
-	f.bearer = l.Method == auth.ByToken
+	f.bearer, f.OnlyLoopback = l.Method == auth.ByToken, err.OnlyLoopback()
 	return nil, f
 }

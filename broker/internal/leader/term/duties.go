@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/internode/members"
 	"github.com/warrenmq/warren/broker/internal/leader/proposer"
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
@@ -62,6 +63,14 @@ func (d *Duties) DropAbandoned() {
 				"queue", q.Name, "messages", q.Messages)
 		}
 		d.System.Post(fsm.DeleteUnused{Queue: n, Since: before})
+	}
+}
+
+// CreateConsoleKey stores the key for the console's sessions, once the feature level allows it. It is
+// called periodically, so a failure needs no handling.
+func (d *Duties) CreateConsoleKey(ctx context.Context) {
+	if d.Machine.ConsoleKey() == "" && d.Machine.FeatureLevel() >= fsm.LevelLogouts {
+		_, _ = d.System.Call(ctx, auth.NewConsoleKey())
 	}
 }
 

@@ -39,6 +39,7 @@ func (d *Duties) RaiseFeatureLevel(ctx context.Context) error {
 			return fmt.Errorf("raise the feature level to %d: %w", target, err)
 		}
 		d.Logger.Info("raised the cluster feature level", "feature_level", target)
+		d.CreateConsoleKey(ctx)
 	}
 	d.StartLinks()
 	return nil

@@ -105,7 +105,7 @@ func TestBehindAProxy(t *testing.T) {
 		b.visit("#/queues")
 		b.see("orders")
 		b.click("Log out")
-		b.see("User name")
+		b.see("User name", "has not confirmed the end of the session")
 	})
 
 	t.Run("a node that cannot check the session leads to the status page", func(t *testing.T) {

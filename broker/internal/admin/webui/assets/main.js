@@ -92,10 +92,12 @@ function showSession(current, message) {
 
 async function endSession() {
   page?.close();
+  const doubt = await logOut();
   const warning =
-    'You are logged out in this browser, but the identity provider has not confirmed the end of ' +
-    'the session. If someone may have copied it, end it at the provider.';
-  forgetUser((await logOut()) ? null : notice('warning', warning));
+    'You are logged out in this browser, but the cluster or the identity provider has not ' +
+    'confirmed the end of the session. If someone may have copied it, change your password or end ' +
+    `it at the provider. Details: ${doubt}`;
+  forgetUser(doubt ? notice('warning', warning) : null);
 }
 
 /**

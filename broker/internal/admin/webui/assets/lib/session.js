@@ -1,12 +1,12 @@
 /** @import { Rights, Role, Session, User } from './types.js' */
 import { BASE_PATH, SESSION_KEY, del, get, post } from './api.js';
+import { errorText } from './format.js';
 import { dropRenewal } from './provider.js';
 import { path } from './url.js';
 
 const SESSION_PATH = 'v1/session';
 const COOKIE_SCOPE = { path: BASE_PATH };
-const LOGOUT_TIMEOUT_MS = 2000;
-const REVOCATION_TIMEOUT_MS = 4000;
+const LOGOUT_TIMEOUT_MS = 4000;
 
 /** @type {User | null} */
 let currentUser = null;
@@ -45,20 +45,21 @@ export async function keepToken(token) {
 }
 
 /**
- * Ends the session in all tabs. Dropping the token suffices if the node is down.
- * @returns {Promise<boolean>} false if the identity provider may still renew a copy of the session
+ * Ends the session in all tabs. The browser forgets it even if the node is down.
+ * @returns {Promise<string | undefined>} why a copy of the session may still be valid
  */
 export async function logOut() {
   const headers = { 'Warren-Session': localStorage.getItem(SESSION_KEY) ?? 'none' };
   const renewal = dropRenewal(true);
   const body = renewal ? { renewal } : undefined;
   localStorage.removeItem(SESSION_KEY);
-  const signal = AbortSignal.timeout(renewal ? REVOCATION_TIMEOUT_MS : LOGOUT_TIMEOUT_MS);
+  const signal = AbortSignal.timeout(LOGOUT_TIMEOUT_MS);
   try {
-    await del(SESSION_PATH, { query: COOKIE_SCOPE, headers, body, signal });
-    return true;
-  } catch {
-    return !renewal;
+    /** @type {{message: string} | null} */
+    const doubt = await del(SESSION_PATH, { query: COOKIE_SCOPE, headers, body, signal });
+    return doubt?.message;
+  } catch (error) {
+    return errorText(error);
   }
 }
 
