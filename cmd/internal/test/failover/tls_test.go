@@ -109,7 +109,7 @@ func TestTLSClientsAcrossALeaderKill(t *testing.T) {
 	c.ExpectKept("kept", published)
 	c.AwaitConverged()
 	_, err := c.As(localcluster.Access{}).Shell(warren, tlsFlags...).Try("", "list", "queues")
-	expectRefusal(t, "an anonymous client", err, "anonymous")
+	expectRefusal(t, "an anonymous client", err, "needs a login")
 }
 
 // readable lists, by port, texts that captureTraffic sends over it. Gossip carries no user data, so

@@ -76,12 +76,12 @@ func TestFirstReleaseAdoptsTLSAndUsers(t *testing.T) {
 	releasedCLI := u.Shell(*released)
 
 	for _, mode := range []string{"accept", "prefer", "require"} {
-		u.pass(a, []*load{u.load, plainAMQP}, "--cluster-tls", mode, "--client-tls", "allow")
+		u.pass(a, []*load{u.load, plainAMQP}, "--cluster-tls", mode, "--client-tls", "allow", "--anonymous", "any")
 		u.Shell(warren).awaitClusterTLS(mode)
 		releasedCLI.RoundTrip("filler", mode)
 	}
 
-	// Creating users does not lock out the anonymous clients of an upgraded cluster.
+	// With --anonymous any, creating users does not lock out the clients without a login.
 	u.awaitLevel(fsm.MaxFeatureLevel())
 	admin.Shell(warren, tlsFlags...).CreateUsers()
 	releasedCLI.RoundTrip("filler", "users")
@@ -98,12 +98,12 @@ func TestFirstReleaseAdoptsTLSAndUsers(t *testing.T) {
 	u.counter.Stop()
 	plainAMQP.Stop()
 
-	u.pass(a, []*load{tlsNative, tlsAMQP}, "--anonymous", "none")
+	u.pass(a, []*load{tlsNative, tlsAMQP})
 	secure.Shell(warren, tlsFlags...).awaitClusterTLS("require")
 	_, err := releasedCLI.Try("", "list", "queues")
 	expectRefusal(t, "the released command line", err, "requires TLS")
 	_, err = u.Shell(warren, tlsFlags...).Try("", "list", "queues")
-	expectRefusal(t, "an anonymous client", err, "anonymous")
+	expectRefusal(t, "an anonymous client", err, "needs a login")
 	for _, n := range u.nodes {
 		if conn, err := admin.openAMQP(n, amqp.Config{}); err == nil {
 			conn.Close()
