@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +21,22 @@ const (
 	lockWait  = 2 * time.Second
 	lockRetry = 20 * time.Millisecond
 )
+
+// checkAndLock completes c with the node's credentials and ports, and locks the data directory. The
+// refusals of settings come first, so that they do not even create the directory.
+func (s *Server) checkAndLock(c *Config) (err error) {
+	if err := c.NodeTLS.configure(&c.Cluster); err != nil {
+		return &exitError{exitSettings, err}
+	}
+	if err := s.checkDefaultUser(); err != nil {
+		return err
+	}
+	if s.nodePorts, err = c.chooseNodePorts(s.watch); ExitCode(err) == exitSettings {
+		return err
+	}
+	c.Cluster.Alone = !s.nodePorts.Open()
+	return cmp.Or(s.lockDirectory(), err) // the lock's error explains an unreadable directory best
+}
 
 // lockDirectory locks the data directory until unlock is called or the process exits. Without the
 // lock, a second process would increment the boot counter, delete the snapshot being written and

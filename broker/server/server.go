@@ -207,20 +207,7 @@ func (s *Server) open() (err error) {
 			_ = s.unlock()
 		}
 	}()
-	// These refusals come first, so that they do not even create the directory.
-	if err = c.NodeTLS.configure(&c.Cluster); err != nil {
-		return &exitError{exitSettings, err}
-	}
-	if err = s.checkDefaultUser(); err != nil {
-		return err
-	}
-	var unreadable error
-	if s.nodePorts, unreadable = c.chooseNodePorts(s.watch); ExitCode(unreadable) == exitSettings {
-		return unreadable
-	}
-	c.Cluster.Alone = !s.nodePorts.Open()
-	// Lock the directory before anything in it is modified. Its errors explain an unreadable one best.
-	if err = cmp.Or(s.lockDirectory(), unreadable); err != nil {
+	if err = s.checkAndLock(&c); err != nil {
 		return err
 	}
 	c.Cluster.Commands = fsm.MaxFeatureLevel()
