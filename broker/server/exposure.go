@@ -112,13 +112,16 @@ func (p reachability) exposure() Exposure {
 	}
 	web := port{"the http port", p.clients[httpPort]}
 	anonymous := []port{{"the native port", p.clients[nativePort]}, web}
+	hostOnly := func(address string) bool { return isOpen(address) && !reachable(address) }
 	if open := openPorts(reachable, anonymous...); p.anonymous == auth.AnonymousAny && open != "" {
 		warnings.add(open, "other hosts can read and change everything without a login through %s (unset --anonymous)")
+		expected.add(openPorts(hostOnly, anonymous...), "any user of this host has full access through %s (--anonymous)")
 	} else if p.anonymous == auth.AnonymousAny || p.anonymous == auth.AnonymousLoopback {
 		expected.add(openPorts(isOpen, anonymous...), "any user of this host has full access through %s (--anonymous)")
 	}
 	if open := openPorts(reachable, logins...); p.remoteGuest && open != "" {
 		warnings.add(open, "other hosts can log in with the password guest through %s (set --default-password-file)")
+		expected.add(openPorts(hostOnly, logins...), "any user of this host can log in with the password guest through %s")
 	} else if p.localGuest {
 		expected.add(openPorts(isOpen, logins...), "any user of this host can log in with the password guest through %s")
 	}
