@@ -2,6 +2,7 @@
 // WARREN_BINARY is the binary to test.
 //
 // With the build tag deploy, they render the chart's templates, and run the images on Podman.
+// They also try every port of each set-up in the manual as a stranger.
 // .ci/deploy installs what they use and runs them.
 //
 // With the build tag kubernetes, they install the chart. They run on the node of the cluster that

@@ -29,7 +29,7 @@ const (
 // its feature level.
 func DialStream(t testing.TB, address string) (c *StreamClient) {
 	t.Helper()
-	const patience, login = 2 * time.Minute, "\x00guest\x00guest"
+	const patience = 2 * time.Minute
 	Poller{Timeout: patience, Interval: 50 * time.Millisecond}.Eventually(t, func() error {
 		conn, err := net.Dial("tcp", address)
 		if err != nil {
@@ -37,13 +37,23 @@ func DialStream(t testing.TB, address string) (c *StreamClient) {
 		}
 		t.Cleanup(func() { _ = conn.Close() })
 		c = &StreamClient{t, conn}
-		return errors.Join(conn.SetDeadline(time.Now().Add(patience)),
-			c.request(streamProperties, uint32(0)), c.request(streamHandshake),
-			c.request(streamAuthenticate, "PLAIN", uint32(len(login)), []byte(login)),
+		return errors.Join(conn.SetDeadline(time.Now().Add(patience)), StreamLogin(conn, "guest", "guest"),
 			c.send(streamTune, uint32(1<<20), uint32(0)), c.request(streamOpen, "/"))
 	})
 	return c
 }
+
+// StreamLogin authenticates a new connection. A refusal is a StreamCode.
+func StreamLogin(conn net.Conn, user, password string) error {
+	c, login := &StreamClient{conn: conn}, "\x00"+user+"\x00"+password
+	return errors.Join(c.request(streamProperties, uint32(0)), c.request(streamHandshake),
+		c.request(streamAuthenticate, "PLAIN", uint32(len(login)), []byte(login)))
+}
+
+// StreamCode is a response code other than success.
+type StreamCode uint16
+
+func (c StreamCode) Error() string { return fmt.Sprintf("response code %d", uint16(c)) }
 
 // Publish sends one message as a named publisher, and waits for its confirm.
 func (c *StreamClient) Publish(stream, name string, id uint64) {
@@ -106,7 +116,7 @@ func (c *StreamClient) request(key uint16, fields ...any) error {
 		return err
 	}
 	if code := binary.BigEndian.Uint16(answer[6:]); code != 1 {
-		return fmt.Errorf("command %d got code %d", key, code)
+		return fmt.Errorf("command %d: %w", key, StreamCode(code))
 	}
 	return nil
 }
