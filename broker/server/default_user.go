@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
 // defaultUserInterval is how often a node without the default user's password looks for a stored one.
@@ -15,8 +16,8 @@ const defaultUserInterval = 100 * time.Millisecond
 
 // lacksDefaultPassword returns the refusal of a renamed default user without a password, or nil if the
 // settings do not have that.
-func (s *Server) lacksDefaultPassword() error {
-	b := &s.config.Broker
+func (c *Config) lacksDefaultPassword() error {
+	b := &c.Broker
 	if settings := (auth.Settings{DefaultUser: b.DefaultUser, DefaultPassword: b.DefaultPassword}); !settings.LacksDefaultPassword() {
 		return nil
 	}
@@ -27,12 +28,12 @@ func (s *Server) lacksDefaultPassword() error {
 
 // checkDefaultUser refuses a renamed default user without a password, unless the data directory may
 // hold one.
-func (s *Server) checkDefaultUser() error {
-	refusal := s.lacksDefaultPassword()
+func (c *Config) checkDefaultUser(files vfs.FS) error {
+	refusal := c.lacksDefaultPassword()
 	if refusal == nil {
 		return nil
 	}
-	stored, err := cluster.ReadStored(s.watch, s.config.Cluster.DataDir)
+	stored, err := cluster.ReadStored(files, c.Cluster.DataDir)
 	if err != nil || stored.FeatureLevel() >= fsm.LevelDefaultLogin { // opening the directory explains an error
 		return nil
 	}
@@ -42,7 +43,7 @@ func (s *Server) checkDefaultUser() error {
 // watchDefaultUser completes checkDefaultUser once the state is current, and stops the node if the
 // cluster has no password either. The node has no default user meanwhile.
 func (s *Server) watchDefaultUser(ctx context.Context) {
-	refusal := s.lacksDefaultPassword()
+	refusal := s.config.lacksDefaultPassword()
 	for refusal != nil {
 		current := s.caughtUp(ctx) == nil
 		if stored := s.machine.DefaultLogins().Current(); stored.Name == s.config.Broker.DefaultUser {

@@ -33,18 +33,18 @@ type reachability struct {
 	defaultLogins [portCount]string
 }
 
-// Exposure names the ports through which a client without credentials can read or change data.
+// exposure names the ports through which a client without credentials can read or change data.
 // Each field is one line, or "". Neither holds an address, so that nodes with the same settings
 // report the same lines.
-type Exposure struct {
+type exposure struct {
 	Warning  string // what should be closed, with the remedies
 	Expected string // what is open by default: a node without a password to its own host, and the metrics port
 }
 
 // exposure is zero before Run.
-func (s *Server) exposure() Exposure {
+func (s *Server) exposure() exposure {
 	if !s.running.Load() { // Raft asks for reports before the broker is attached to the state
-		return Exposure{}
+		return exposure{}
 	}
 	p := s.config.reachability(s.nodePorts)
 	p.clients, p.anonymous = s.ports.bound.widened(s.ports.further.bound()), s.broker.AnonymousAccess()
@@ -52,9 +52,15 @@ func (s *Server) exposure() Exposure {
 	return p.exposure()
 }
 
-// Exposure returns what a node of a new cluster with this configuration would expose. A running node
-// reports the same in its status, where stored users count too.
-func (c Config) Exposure() Exposure {
+// Exposure returns one line that names the ports that a node of a new cluster with this configuration
+// should close to clients without credentials, and the remedies, or "" if there are none. A running
+// node reports the same in its status, where stored users count too.
+func (c Config) Exposure() string { return c.exposure().Warning }
+
+// OpenByDefault is like Exposure, for the ports that are expected to need no credentials.
+func (c Config) OpenByDefault() string { return c.exposure().Expected }
+
+func (c *Config) exposure() exposure {
 	ports, _ := c.NodePorts() // after a refusal, they are those that the settings ask for
 	return c.reachability(ports).exposure()
 }
@@ -83,7 +89,7 @@ func (c *Config) reachability(nodes NodePorts) reachability {
 	return p
 }
 
-// findings collects the parts of one line of an Exposure.
+// findings collects the parts of one line of an exposure.
 type findings []string
 
 // add adds a finding about some ports, unless there are none. The format takes their names.
@@ -93,7 +99,7 @@ func (f *findings) add(ports, format string) {
 	}
 }
 
-func (p reachability) exposure() Exposure {
+func (p reachability) exposure() exposure {
 	var warnings, expected findings
 	isOpen := func(address string) bool { return address != "" }
 	reachable := func(address string) bool { return isRemote(address) || p.proxied && isOpen(address) }
@@ -146,7 +152,7 @@ func (p reachability) exposure() Exposure {
 	if p.openMetrics {
 		expected.add(openPorts(isOpen, port{"the metrics port", p.clients[metricsPort]}), "%s names vhosts and queues without a login")
 	}
-	return Exposure{strings.Join(warnings, "; "), strings.Join(expected, "; ")}
+	return exposure{strings.Join(warnings, "; "), strings.Join(expected, "; ")}
 }
 
 func shortSecret(t cluster.TLS) string {

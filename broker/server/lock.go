@@ -28,7 +28,7 @@ func (s *Server) checkAndLock(c *Config) (err error) {
 	if err := c.NodeTLS.configure(&c.Cluster); err != nil {
 		return &exitError{exitSettings, err}
 	}
-	if err := s.checkDefaultUser(); err != nil {
+	if err := c.checkDefaultUser(s.watch); err != nil {
 		return err
 	}
 	if s.nodePorts, err = c.chooseNodePorts(s.watch); ExitCode(err) == exitSettings {
@@ -36,6 +36,15 @@ func (s *Server) checkAndLock(c *Config) (err error) {
 	}
 	c.Cluster.Alone = !s.nodePorts.Open()
 	return cmp.Or(s.lockDirectory(), err) // the lock's error explains an unreadable directory best
+}
+
+// CheckCredentials returns the error with which [New] would refuse this configuration for lack of a
+// password, or of credentials for other nodes. It reads the data directory, and changes nothing.
+func (c Config) CheckCredentials() error {
+	if _, err := c.NodePorts(); ExitCode(err) == exitSettings {
+		return err
+	}
+	return c.checkDefaultUser(cmp.Or[vfs.FS](c.Cluster.Files, vfs.OS{}))
 }
 
 // lockDirectory locks the data directory until unlock is called or the process exits. Without the

@@ -78,5 +78,5 @@ func TestMQTTSNeedsACertificate(t *testing.T) {
 func TestMQTTPortCountsAsExposure(t *testing.T) {
 	config := server.Config{MQTT: server.MQTT{Addr: ":1883"}}
 	config.Broker.LoopbackUsers = []string{}
-	expectText(t, config.Exposure().Warning, "other hosts can log in with the password guest")
+	expectText(t, config.Exposure(), "other hosts can log in with the password guest")
 }

@@ -42,7 +42,7 @@ func TestExposureOfNodeOnLoopback(t *testing.T) {
 	proxied := local
 	proxied.ClientTLS.ProxyFrom = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
 	for want, c := range map[string]server.Config{"": local, "without a login through the native port": proxied} {
-		if got := c.Exposure().Warning; !strings.Contains(got, want) || (got == "") != (want == "") {
+		if got := c.Exposure(); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -171,7 +171,8 @@ func (d *Directory) NewDefaultLogin(ctx context.Context) (*fsm.SetDefaultLogin, 
 			return nil, err
 		}
 		if matches {
-			if d.markLoginStored(); login != logins.Current() {
+			d.markLoginStored()
+			if login != logins.Current() {
 				return nil, ErrReplacedLogin
 			}
 			return nil, nil

@@ -120,7 +120,7 @@ func TestOneSettingOpensASingleNodeToClients(t *testing.T) {
 	for _, flag := range []string{"--bind=0.0.0.0", "--amqp-addr=0.0.0.0:5672"} {
 		s := parse(t, flag)
 		problems, c := s.Problems(), s.Config(nil, "")
-		if problems != nil || c.AMQPAddr != "0.0.0.0:5672" || c.AMQPAdvertise != ownHostName()+":5672" || c.Exposure().Warning != "" {
+		if problems != nil || c.AMQPAddr != "0.0.0.0:5672" || c.AMQPAdvertise != ownHostName()+":5672" || c.Exposure() != "" {
 			t.Errorf("%s: got %v, %s as %s, and the exposure %q", flag, problems, c.AMQPAddr, c.AMQPAdvertise, c.Exposure())
 		}
 	}

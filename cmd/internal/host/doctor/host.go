@@ -96,8 +96,9 @@ func checkAddresses(ctx context.Context, c server.Config) (results []diagnosis.R
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), dialTimeout) // the disk may have used up ctx
 	defer cancel()
 	type listener struct{ flag, network, address string }
+	nodes, _ := c.NodePorts() // judgeExposure reports a refusal
 	listeners := []listener{{"native", "tcp", c.NativeAddr}, {"amqp", "tcp", c.AMQPAddr}, {"http", "tcp", c.HTTPAddr},
-		{"raft", "tcp", c.Cluster.RaftAddr}, {"gossip", "tcp", c.Cluster.GossipAddr}, {"gossip", "udp", c.Cluster.GossipAddr}}
+		{"raft", "tcp", nodes.Raft}, {"gossip", "tcp", nodes.Gossip}, {"gossip", "udp", nodes.Gossip}}
 	if c.ClientTLS.Enabled() {
 		listeners = append(listeners, listener{"amqps", "tcp", c.ClientTLS.AMQPSAddr})
 	}
@@ -180,6 +181,10 @@ func judgePeer(address string, took time.Duration, err error) diagnosis.Result {
 }
 
 func judgeExposure(c server.Config) diagnosis.Result {
-	e := c.Exposure()
-	return diagnosis.JudgeExposure(e.Warning, e.Expected)
+	if err := c.CheckCredentials(); err != nil {
+		summary, _, _ := strings.Cut(err.Error(), "\n")
+		return diagnosis.Found(diagnosis.Exposure, "%s", summary).
+			As(diagnosis.Fail, "warren serve refuses these settings, and prints what to add")
+	}
+	return diagnosis.JudgeExposure(c.Exposure(), c.OpenByDefault())
 }

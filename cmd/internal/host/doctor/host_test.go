@@ -49,3 +49,15 @@ func TestWrongIssuerFails(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestSettingsThatServeRefusesFail(t *testing.T) {
+	for want, change := range map[string]func(*server.Config){
+		"join the cluster": func(c *server.Config) { c.Cluster.RaftAddr, c.Cluster.Join = "192.0.2.1:5680", []string{"n2"} },
+		"needs a password": func(c *server.Config) { c.Broker.DefaultUser = "admin" },
+	} {
+		var c server.Config
+		c.Cluster.DataDir = t.TempDir()
+		change(&c)
+		expect(t, diagnosis.Exposure, diagnosis.Fail, want, judgeExposure(c))
+	}
+}
