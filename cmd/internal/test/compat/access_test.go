@@ -60,14 +60,14 @@ func writeAdoption(s *session) {
 		client.User{Name: "guest", Tags: []string{"administrator", s.vhost}, KeepPassword: true}))
 }
 
-// checkAccess checks the users of a fixture that was written at the given feature level. A cluster
-// that predates users must not count as new, because that would restrict anonymous access.
+// checkAccess checks the users of a fixture that was written at the given feature level.
 func checkAccess(t *testing.T, n *node, level uint16) {
 	m, hasUsers := n.Machine(), level >= usersLevel
-	want := fsm.AccessDefaults{NewCluster: hasUsers, UsersCreated: hasUsers}
+	want := fsm.AccessDefaults{NewCluster: hasUsers && level < fsm.LevelDefaultLogin, UsersCreated: hasUsers}
 	if got := m.AccessDefaults(); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
+	checkStoredLogins(t, m, level)
 	if hasUsers {
 		checkStoredAccess(t, m, level)
 		checkLookaheadPolicy(t, m)

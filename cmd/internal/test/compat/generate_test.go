@@ -60,6 +60,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 
 	writeRestore(t, binary, w)
 	writeRecovery(t, w, v)
+	writeLogins(t, w, v)
 	writeTrash(t, w)
 	writeEarlierTTL(t, w)
 	writeDefaultDeliveryLimit(t, w)
