@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/test/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/broker/simulation"
@@ -124,6 +125,7 @@ func (m *machine) start() error {
 			SegmentBytes: 8 << 10, SnapshotBytes: m.snapshotBytes, DiskTimeout: m.diskTimeout, Files: files, Network: p.network, Stable: &fencedStore{m.stable, &p.fence},
 			Discovery: clustertest.NewDirectory().Join},
 		NativeAddr: "n1:5670", Memory: server.Memory{Bodies: 2 << 10}, CollectRecords: 6, Logger: logger(), CloseWithin: 5 * time.Second,
+		Broker: broker.Config{Anonymous: "any"},
 	}
 	timeout := time.AfterFunc(startTimeout, m.disk.Kill)
 	var err error
