@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/internode/sessioninfo"
 	"github.com/warrenmq/warren/broker/internal/socket/tlsconfig"
 	"github.com/warrenmq/warren/broker/management"
+	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
@@ -27,6 +28,10 @@ func (s *Server) managedNode() management.Node {
 		r.OpenByDefault = s.exposure().Expected
 		r.Access = accessDigests(&s.config.Broker, s.config.OAuth, s.config.LDAP)
 		r.Access["--auth-http-*"] = s.config.HTTPAuth.digest()
+		if s.machine.FeatureLevel() >= fsm.LevelDefaultLogin { // the stored login counts on every node
+			delete(r.Access, "--default-user")
+			delete(r.Access, "--default-password")
+		}
 		r.Recent, r.Traffic = new(s.recentDelays()), s.broker.TrafficSummary()
 		r.Problems, r.Drained = s.localProblems(), s.ports.gate.drained.Load()
 		if !s.ports.gate.isOpen() {

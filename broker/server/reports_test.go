@@ -66,9 +66,9 @@ func TestAnonymousAccessThatOutlivesGuestIsReported(t *testing.T) {
 
 func TestDifferentAccessSettingsAreAProblem(t *testing.T) {
 	for setting, change := range map[string]func(*broker.Config){
-		"":                   func(*broker.Config) {},
-		"--default-password": func(c *broker.Config) { c.DefaultPassword = "another" },
-		"--anonymous":        func(c *broker.Config) { c.Anonymous = "loopback" },
+		"":                 func(c *broker.Config) { c.DefaultUser, c.DefaultPassword = "", "" }, // the cluster stores these
+		"--loopback-users": func(c *broker.Config) { c.LoopbackUsers = []string{"another"} },
+		"--anonymous":      func(c *broker.Config) { c.Anonymous = "loopback" },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := webtest.Start(t, func(c *server.Config) {

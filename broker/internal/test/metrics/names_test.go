@@ -18,7 +18,7 @@ func TestNamesTypesAndLabelsAreRabbitMQs(t *testing.T) {
 		m.check(err)
 		for _, n := range m.Nodes {
 			served, metric := map[string]bool{}, ""
-			for line := range strings.Lines(m.Client("192.0.2.1", n).Must(http.MethodGet, "/metrics", "").Body) {
+			for line := range strings.Lines(m.Client("127.0.0.1", n).Must(http.MethodGet, "/metrics", "").Body) {
 				if rest, ok := strings.CutPrefix(line, "# TYPE "); ok {
 					metric = strings.TrimSpace(rest)
 				} else if line[0] != '#' {
