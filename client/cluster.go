@@ -56,7 +56,8 @@ func (o *options) statusOf(ctx context.Context, server string) (native.ClusterSt
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
-	if _, err := conn.Write(native.Append(native.Append(nil, hello), &native.ClusterStatusRequest{Head: native.Head{RID: 4, Channel: controlChannel}})); err != nil {
+	first := native.Append(nil, &native.RelayHello{Hello: *hello, Unreachable: "none"}) // the leader must not answer
+	if _, err := conn.Write(native.Append(first, &native.ClusterStatusRequest{Head: native.Head{RID: 4, Channel: controlChannel}})); err != nil {
 		return native.ClusterStatus{}, err
 	}
 	frames := native.NewReader(conn, native.DefaultFrameMax)

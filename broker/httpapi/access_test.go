@@ -158,7 +158,7 @@ func (w *world) tryRoutes(t *testing.T, c caller, node *nodetest.Node, statusLog
 			want = 401
 		case e.class == change && !c.removes:
 			path, want = path+"?force=true", 401
-		case e.class == change && node == w.leader:
+		case e.class == change && (node == w.leader || c.host == local): // a follower forwards for its own host
 			want, part = 409, "?force=true"
 		case e.class == change:
 			path, want, part = path+"?force=true", 409, "NOT_LEADER"

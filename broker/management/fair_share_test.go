@@ -126,7 +126,7 @@ func TestStalledLargePublishesGiveWay(t *testing.T) {
 			// Ann's second publish still waits, so the other user needed no eviction.
 			w.root.Expect("GET", "/v1/problems", "", 200, `wait for a slot; user \"ann\" of vhost \"/\" holds 1 of 2`)
 			for _, path := range []string{"/v1/problems", "/v1/diagnostics"} {
-				w.Client("192.0.2.2", node).Expect("GET", path, "", 200, "user (hidden) of vhost (hidden)")
+				w.Client("127.0.0.1", node).Expect("GET", path, "", 200, "user (hidden) of vhost (hidden)")
 				w.relayed.As("ann").Expect("GET", path, "", 200, "user (hidden)")
 			}
 			if status, body := w.response(stalled[0]); status != 503 || !strings.Contains(body, "not enqueued") {

@@ -99,7 +99,8 @@ func (s *Server) relayNative(ctx context.Context, c net.Conn, server string, rul
 	client := preface.Replay(c, first, time.Since(began))
 	at := s.node.Leadership()
 	asked := hello.Unreachable != "" && hello.Unreachable == at.Leader.Clients.Native && !s.drained.Load()
-	needed := netio.IsOwnHost(c.RemoteAddr().String(), c.LocalAddr().String()) && rules.NeedsOwnHost(&hello.Hello)
+	needed := hello.Unreachable == "" && netio.IsOwnHost(c.RemoteAddr().String(), c.LocalAddr().String()) &&
+		rules.NeedsOwnHost(&hello.Hello)
 	if server == "" && !at.Local && (asked || needed) {
 		server = at.Server
 	}

@@ -15,8 +15,11 @@ func (s *Server) serveNative(l *listener.Listener) {
 // needsOwnHost reports whether a client relies on being local, which it would not be at the leader.
 func (s *Server) needsOwnHost(h *native.Hello) bool {
 	asGuest := h.Mechanism == "" || h.Mechanism == "ANONYMOUS" || string(h.Response) == "\x00"+auth.Guest+"\x00"+auth.Guest
-	return asGuest && s.config.Broker.Anonymous == "" && isRemote(s.node.Leadership().Leader.Clients.Native)
+	return asGuest && s.config.Broker.Anonymous == "" && s.leaderIsRemote()
 }
+
+// leaderIsRemote reports whether clients reach the leader at an address other than loopback.
+func (s *Server) leaderIsRemote() bool { return isRemote(s.node.Leadership().Leader.Clients.Native) }
 
 // hiddenLeader returns the leader's server ID if this node's native clients cannot follow a redirect:
 // the leader is on another host, and both native ports are on loopback. Otherwise it returns "".

@@ -92,7 +92,7 @@ const (
 
 	adviceForNewNode = `Choose one, and start the node again:
 
-  A secret (--cluster-secret-file). Generate it on one node, and copy it to the others:` + useSecret + `
+  A secret (--cluster-secret-file). Copy it from another node, or generate it on the first:` + useSecret + `
 
   Certificates (--tls-dir), with this node's directory from warren tls init:` + useCertificates + usePlainText
 
@@ -109,7 +109,11 @@ A single node opens neither port, and needs none of these, without --advertise, 
     export WARREN_CLUSTER_TLS=accept
   Then restart every node with --cluster-tls prefer, and then without --cluster-tls.
 
-  The certificates (--tls-dir), if the other members already use them:` + useCertificates + usePlainText
+  The certificates (--tls-dir), if the other members already use them:` + useCertificates + usePlainText + `
+
+Clients on other hosts now need a login too. Until they all have one, also set (--anonymous any):
+    export WARREN_ANONYMOUS=any
+CHANGELOG.md has all steps, under "Upgrading from 0.6.0".`
 
 	adviceForSecuredNode = `this node last ran with credentials for other nodes. Without them, a stranger could join ` +
 		`it and copy its data. Choose one, and start the node again:

@@ -14,6 +14,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/admin/websession"
 	"github.com/warrenmq/warren/broker/internal/auth/httpauth"
 	"github.com/warrenmq/warren/broker/internal/socket/listener"
+	"github.com/warrenmq/warren/broker/internal/socket/netio"
 	"github.com/warrenmq/warren/broker/management"
 	"github.com/warrenmq/warren/broker/relay"
 )
@@ -68,7 +69,7 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 		case management.Local(path):
 			here.ServeHTTP(w, r)
 		case strings.HasPrefix(path, "/api/") || path == httpapi.TransferLeaderPath,
-			strings.HasPrefix(path, membersPath) && s.hiddenLeader() != "":
+			strings.HasPrefix(path, membersPath) && (s.hiddenLeader() != "" || s.needsForwarding(r)):
 			// Avoid ServeMux, which would rewrite names such as ".." in the path.
 			leader.ServeHTTP(w, r)
 		case strings.HasPrefix(path, profilesPath):
@@ -85,6 +86,12 @@ func (s *Server) newWeb() (*http.Server, *relay.Web) {
 	web := httpapi.NewServer(websession.Site(s.config.HTTP).Wrap(websession.Wrap(sessions, routes)))
 	web.RegisterOnShutdown(stop)
 	return web, leader
+}
+
+// needsForwarding reports whether a request comes from this host while another host leads. Its client
+// may have no login that the leader would accept.
+func (s *Server) needsForwarding(r *http.Request) bool {
+	return s.leaderIsRemote() && netio.IsOwnHost(r.RemoteAddr, netio.DialledAddr(r))
 }
 
 // serveFormed answers, without a login, whether this node belongs to a cluster. RabbitMQ's Cluster

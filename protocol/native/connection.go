@@ -37,7 +37,8 @@ func (h *Hello) hello(c *codec) {
 type RelayHello struct {
 	Hello
 	// Unreachable, unless empty, is an address from a Redirect that the client cannot connect to. If
-	// the leader still has that address, a follower forwards the whole connection to it.
+	// the leader still has that address, a follower forwards the whole connection to it. Any other
+	// text, such as "none", asks for the node's own answers.
 	Unreachable string
 }
 

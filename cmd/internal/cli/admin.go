@@ -114,6 +114,9 @@ func (t *adminTarget) advertisedHTTP(ctx context.Context, order nodeOrder) (list
 	if err != nil {
 		return nil, err
 	}
+	if own := t.login.ownNodeHTTP(ctx, status); own != "" {
+		list = []string{own}
+	}
 	var preferred, others, unreachable []string
 	for _, m := range status.Members {
 		switch {
@@ -126,7 +129,7 @@ func (t *adminTarget) advertisedHTTP(ctx context.Context, order nodeOrder) (list
 			others = append(others, m.HTTP)
 		}
 	}
-	if list = slices.Concat(preferred, others, unreachable); len(list) == 0 {
+	if list = slices.Concat(list, preferred, others, unreachable); len(list) == 0 {
 		return nil, errors.New("no node advertises an HTTP address: give one with --http")
 	}
 	return list, nil

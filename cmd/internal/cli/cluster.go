@@ -213,7 +213,7 @@ func (r *clusterRemove) Run(ctx context.Context, std Streams) error {
 		if !r.Force && slices.ContainsFunc(status.Members, func(m native.MemberStatus) bool { return m.ID == r.Node && m.State != native.StateUnreachable }) {
 			return fmt.Errorf("node %s is running: stop it first, or use --force", r.Node)
 		}
-		leader, err := leaderHTTP(status)
+		leader, err := r.leaderHTTP(ctx, status)
 		if err != nil {
 			return err
 		}
@@ -233,8 +233,11 @@ func (r *clusterRemove) remove(ctx context.Context, leader string) error {
 	return r.changeCluster(ctx, leader, http.MethodDelete, path, nil, io.Discard)
 }
 
-// leaderHTTP returns the leader's HTTP address.
-func leaderHTTP(status native.ClusterStatus) (string, error) {
+// leaderHTTP returns the HTTP address of the leader, or of the node that must forward a request to it.
+func (t *target) leaderHTTP(ctx context.Context, status native.ClusterStatus) (string, error) {
+	if own := t.login.ownNodeHTTP(ctx, status); own != "" {
+		return own, nil
+	}
 	i := slices.IndexFunc(status.Members, func(m native.MemberStatus) bool { return m.ID == status.Leader })
 	if i < 0 || status.Members[i].HTTP == "" {
 		return "", errors.New("the leader's HTTP address is unknown: start the leader with --http-addr")

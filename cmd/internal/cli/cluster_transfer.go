@@ -21,7 +21,7 @@ func (t *clusterTransferLeader) Run(ctx context.Context, std Streams) error {
 	err := t.administer(ctx, func(ctx context.Context, conn *client.Connection) error {
 		status, err := conn.ClusterStatus(ctx)
 		if err == nil {
-			leader, err = leaderHTTP(status)
+			leader, err = t.leaderHTTP(ctx, status)
 		}
 		return err
 	})

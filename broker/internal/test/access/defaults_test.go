@@ -115,6 +115,11 @@ func TestClientOnAFollowersHostNeedsNoLogin(t *testing.T) {
 		if _, err := c.dial(followers[0], warren.WithCredentials("guest", "guest")); err != nil {
 			t.Errorf("as guest: %v", err)
 		}
+		status, err := warren.StatusOf(t.Context(), followers[0].NativeAddr(), warren.WithDialer(c.Dialer(ownHost)))
+		if err != nil || status.NodeID != followers[0].ID {
+			t.Errorf("got the status of %q and error %v, want that of the follower", status.NodeID, err)
+		}
+		c.Client(ownHost, followers[0]).Expect("DELETE", "/v1/cluster/members/n9", "", 409, "no such member")
 		leader.Kill()
 		if _, err := c.dial(followers[0]); err != nil {
 			t.Errorf("during an election: %v", err)
@@ -248,6 +253,7 @@ func TestStatusNeedsALoginFromOtherHosts(t *testing.T) {
 				other.As("watcher").Expect("GET", path, "", 200, "")
 				c.Client(ownHost, n).Expect("GET", path, "", 200, "")
 			}
+			other.As("app").Expect("GET", "/metrics", "", 401, "monitoring tag")
 			other.Expect("GET", "/healthz/live", "", 200, "live")
 			if page := other.Must("GET", "/", "").Body; strings.Contains(page, c.Leader().Node().ClusterID()) {
 				t.Errorf("the console's page holds the status:\n%s", page)

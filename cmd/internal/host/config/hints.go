@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"slices"
+	"strings"
 )
 
 // Hints returns lines that tell a person how to reach a node with the given listen addresses. amqps
@@ -24,6 +26,10 @@ func (s *Serve) Hints(native, amqp, amqps, http string) string {
 		login = fmt.Sprintf("%q with the configured password", cmp.Or(s.DefaultUser, "guest"))
 	} else if cmp.Or(s.DefaultUser, "guest") != "guest" {
 		login = fmt.Sprintf("%q with its password", s.DefaultUser)
+	}
+	if host, _, _ := net.SplitHostPort(s.AMQPAddr); strings.HasPrefix(login, `"guest" with the password`) &&
+		!isLoopback(host) && !slices.Equal(s.LoopbackUsers, []string{noUsers}) {
+		login += "\n               AMQP accepts guest only over loopback; for other clients, set --default-user and --default-password-file"
 	}
 	text := ""
 	if amqp != "" {
