@@ -88,6 +88,8 @@ type Config struct {
 	// that user is changed or deleted through the API. The cluster stores them when a password is first
 	// given, or a new one. An empty field keeps the stored value, which is "guest" at first.
 	DefaultUser, DefaultPassword string
+	// FastDefaultHash stores DefaultPassword with a hash that is fast to guess. It is for tests.
+	FastDefaultHash bool
 	// LoopbackUsers may only log in from a loopback address. Nil means "guest"; an empty list
 	// restricts no user.
 	LoopbackUsers []string
@@ -209,7 +211,7 @@ func New(c Config) *Broker {
 		importing:    make(chan struct{}, 1),
 		repairer:     repair.New(c.Logger),
 	}
-	settings := auth.Settings{DefaultUser: c.DefaultUser, DefaultPassword: c.DefaultPassword,
+	settings := auth.Settings{DefaultUser: c.DefaultUser, DefaultPassword: c.DefaultPassword, FastDefaultHash: c.FastDefaultHash,
 		LoopbackUsers: c.LoopbackUsers, RefusedLogins: c.RefusedLogins, Anonymous: c.Anonymous}
 	users, audit := auth.NewDirectory(settings), auth.NewAudit(c.Logger)
 	b.control = accessControl{users: users, audit: audit, logins: auth.NewAuthenticator(users, c.Tokens, b.catchUp, audit),

@@ -185,7 +185,11 @@ func (d *Directory) NewDefaultLogin(ctx context.Context) (*fsm.SetDefaultLogin, 
 	if adopted {
 		same, err = d.hasher.Verify(ctx, hash, secret, nil)
 	}
-	if !same && err == nil {
+	switch {
+	case same || err != nil:
+	case d.settings.FastDefaultHash:
+		hash = password.ForRabbitMQ([4]byte{}, secret)
+	default:
 		hash, err = d.hasher.Hash(ctx, secret)
 	}
 	if err != nil {

@@ -32,6 +32,7 @@ type Settings struct {
 	DefaultUser, DefaultPassword string // "" if not given
 	LoopbackUsers, RefusedLogins []string
 	Anonymous                    string // a mode, or ""
+	FastDefaultHash              bool   // see broker.Config
 }
 
 // Directory combines the stored users with the node's settings. Safe for concurrent use.

@@ -20,6 +20,7 @@ type Process struct {
 
 // Launch starts a process, which the caller must stop.
 func Launch(config server.Config) (*Process, error) {
+	config.Broker.FastDefaultHash = true // a slow hash on every node would dominate short tests
 	s, err := server.New(config)
 	if err != nil {
 		return nil, err
