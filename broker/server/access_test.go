@@ -88,10 +88,6 @@ func (n *accessNode) expectAnonymous(mode string) {
 	}
 }
 
-func putAlice(ctx context.Context, c *client.Connection) error {
-	return c.PutUser(ctx, client.User{Name: "alice", Password: "alice-secret", Tags: []string{"administrator"}})
-}
-
 var withPassword = broker.Config{DefaultUser: "root", DefaultPassword: "root-secret"}
 
 func TestAnonymousSettingOverridesThePassword(t *testing.T) {
