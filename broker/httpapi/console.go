@@ -21,9 +21,10 @@ func (a *api) console(w http.ResponseWriter, r *http.Request, id *auth.Identity)
 }
 
 // consoleLogin admits every browser, whose page holds no data and shows the login form. Uptime
-// monitors get that page too, unless the node's settings require a login.
+// monitors without credentials get that page too, unless the node's settings require a login.
 func (a *api) consoleLogin(r *http.Request) (*auth.Identity, *httpauth.Failure) {
-	if a.OpenConsole || fromBrowser(r) || a.Access == nil || !a.Access.StatusNeedsLogin() {
+	monitor := r.Header.Get("Authorization") == "" && (a.Access == nil || !a.Access.StatusNeedsLogin())
+	if a.OpenConsole || fromBrowser(r) || monitor {
 		return nil, nil
 	}
 	return a.statusLogin(r)

@@ -26,7 +26,7 @@ func (l slowConn) Write(b []byte) (int, error) {
 func TestBatchedAcksHaveIndependentResults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := clustertest.NewNetwork()
-		node := startOn(t, broker.Config{}, must[net.Listener](t)(network.Machine("n1").Listen("n1:5670")))
+		node := startOn(t, broker.Config{Anonymous: "any"}, must[net.Listener](t)(network.Machine("n1").Listen("n1:5670")))
 		node.options = []client.Option{client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
 			conn, err := network.Machine("client").Dial(ctx, address)
 			return slowConn{conn}, err

@@ -120,7 +120,7 @@ func startWith(t testing.TB, config broker.Config) *fakeNode {
 func startInMemory(t testing.TB) *fakeNode {
 	network := clustertest.NewNetwork()
 	network.Delay(time.Millisecond) // lets virtual time advance while a test polls
-	node := startOn(t, broker.Config{}, must[net.Listener](t)(network.Machine("n1").Listen("n1:5670")))
+	node := startOn(t, broker.Config{Anonymous: "any"}, must[net.Listener](t)(network.Machine("n1").Listen("n1:5670")))
 	node.options = []client.Option{client.WithDialer(network.Machine("client").Dial)}
 	return node
 }

@@ -19,7 +19,7 @@ func TestClientLearnsOfNewNodes(t *testing.T) {
 		network := clustertest.NewNetwork()
 		network.Delay(time.Millisecond)
 		on := func(machine string) *fakeNode {
-			return startOn(t, broker.Config{}, must[net.Listener](t)(network.Machine(machine).Listen(machine+":5670")))
+			return startOn(t, broker.Config{Anonymous: "any"}, must[net.Listener](t)(network.Machine(machine).Listen(machine+":5670")))
 		}
 		old, fresh := on("old"), on("fresh")
 		old.options = []client.Option{client.WithDialer(network.Machine("client").Dial)}

@@ -109,7 +109,7 @@ func TestAlarmNamesItsVhostOnlyToMonitoringUsers(t *testing.T) {
 				}
 			}
 			for _, path := range []string{"/v1/problems", "/v1/cluster", "/v1/events", "/status", "/"} {
-				check(path, anyone.Must("GET", path, "").Body, false)
+				check(path, web.Client("127.0.0.1", leader).Must("GET", path, "").Body, false)
 				check(path, anyone.As("ann").Must("GET", path, "").Body, false)
 				check(path, root.Must("GET", path, "").Body, true)
 			}

@@ -68,6 +68,7 @@ func TestReportHasNoSecretsOrMessages(t *testing.T) {
 	const password = planted + "-password"
 	other := fakeNode(t, http.NotFound)
 	settings := append(anyPorts(t.TempDir()), "--default-user=root", "--default-password="+password, "--memory=1GiB",
+		"--anonymous=loopback",
 		"--log-format=text", "--http-headers=X-Key:"+planted, "--otlp-endpoint=http://u:"+planted+"@"+other+"/?key="+planted,
 		"--oauth-issuer=https://"+other, "--oauth-audience=warren", "--oauth-jwks-url=https://"+other+"/"+planted+"?a=1&key="+planted,
 		"--oauth-client-id=console", "--oauth-client-secret="+planted, "--oauth-token-params=key="+planted)

@@ -47,8 +47,8 @@ func TestDoctorBeforeStart(t *testing.T) {
 	expectChecks(t, append(anyPorts(dir), "--bootstrap-expect=3", "--join", address),
 		"ok settings", "can be created", "fsync latency: median", "ok hard links", "ok listen addresses",
 		"ok peers: "+address, "ok unprotected ports")
-	expectChecks(t, append(anyPorts(dir), "--raft-addr", address, "--native-addr=:0", "--advertise-native=127.0.0.1:1"),
-		"fail listen addresses: listen tcp "+address, "warn unprotected ports: other hosts can make changes")
+	expectChecks(t, append(anyPorts(dir), "--raft-addr", address, "--native-addr=:0", "--advertise-native=127.0.0.1:1", "--anonymous=any"),
+		"fail listen addresses: listen tcp "+address, "warn unprotected ports: other hosts can read and change")
 
 	file := filepath.Join(t.TempDir(), "warren.toml")
 	if err := os.WriteFile(file, []byte("strict = 'true'"), 0o600); err != nil { // a flag of doctor, but not of serve

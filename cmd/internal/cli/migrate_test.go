@@ -16,7 +16,8 @@ func TestMigrateCommand(t *testing.T) {
 	const queue, password = "jobs\x1b[2J", "p@ss/w:rd #1"
 	passwordFile := filepath.Join(t.TempDir(), "password")
 	must(t, os.WriteFile(passwordFile, []byte(password+"\n"), 0o600))
-	from := startNode(t, append(anyPorts(t.TempDir()), "--default-user", "admin", "--default-password-file", passwordFile)...)
+	from := startNode(t, append(anyPorts(t.TempDir()), "--default-user", "admin", "--default-password-file", passwordFile,
+		"--anonymous", "loopback")...)
 	to := startNode(t, anyPorts(t.TempDir())...)
 	for _, name := range []string{queue, "full"} {
 		warren(t, "", "declare", "queue", name, "--durable", "--servers", from.native)

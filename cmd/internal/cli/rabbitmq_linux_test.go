@@ -192,7 +192,8 @@ func TestConvertedSettingsAreValid(t *testing.T) {
 	s := newRabbitSite(t, "consumer_timeout = 86400000\nmax_message_size = 536870912\nvm_memory_high_watermark.relative = 0.6\nnet_ticktime = 9\n"+
 		"default_user = a\"\\b\ncluster_formation.classic_config.nodes.1 = r@a\ncluster_formation.classic_config.nodes.2 = r@b")
 	out := warren(t, "", "convert-config", s.dir+"/CONFIG_FILE")
-	s.write("warren.toml", out)
+	s.write("password", "guest") // a renamed default user needs one
+	s.write("warren.toml", strings.Replace(out, "/etc/warren/default-password", s.dir+"/password", 1))
 	got, err := parseServe([]string{"--config", s.dir + "/warren.toml"})
 	proctest.Must(t, err)
 	if got.Problems() != nil || got.DefaultUser != `a"\b` || got.MQTTAddr != s.mqtt || len(got.Join) != 2 || !strings.Contains(out, "CONFIG_FILE:4: net_ticktime") {

@@ -192,11 +192,6 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 			step{"delete user mover" + login, 0, "deleted", `shovel "s"`})
 	})
 
-	t.Run("deleted guest", func(t *testing.T) {
-		runSteps(t, step{"delete user guest --user guest --password guest", 0, "deleted", "--anonymous none"},
-			step{line: "cluster status", out: "full access without a login"})
-	})
-
 	t.Run("server stops during --wait", func(t *testing.T) {
 		warren(t, "", words("publish '' slow --body m")...)
 		stop := writerFunc(func(p []byte) (int, error) {
@@ -209,6 +204,14 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 			t.Errorf("got status %d and %q, as if the queue were empty", status, failure)
 		}
 	})
+}
+
+func TestDeletingGuestEndsAnonymousAccessUnlessItWasChosen(t *testing.T) {
+	const deletion = "delete user guest --user guest --password guest --timeout 1m"
+	t.Setenv("WARREN_SERVERS", startNode(t, anyPorts(t.TempDir())...).native)
+	runSteps(t, step{deletion, 0, "deleted", ""}, step{"list queues", 1, "", "needs a login"})
+	t.Setenv("WARREN_SERVERS", startNode(t, append(anyPorts(t.TempDir()), "--anonymous=any")...).native)
+	runSteps(t, step{deletion, 0, "deleted", "--anonymous none"})
 }
 
 func TestLoginConflictsNameTheVariables(t *testing.T) {
