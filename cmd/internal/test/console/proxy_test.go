@@ -46,7 +46,7 @@ func (p *proxy) openLoginForm(t *testing.T) *tab {
 }
 
 func TestBehindAProxy(t *testing.T) {
-	c := startCluster(t, 1, "--loopback-users", "none")
+	c := startCluster(t, 1, "--loopback-users", "none", "--status-access", "open") // a proxy is not local
 	c.api("PUT", "queues/%2F/orders", "")
 
 	t.Run("each prefix has its own session", func(t *testing.T) {
