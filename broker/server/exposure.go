@@ -103,15 +103,12 @@ func (p reachability) exposure() exposure {
 	var warnings, expected findings
 	isOpen := func(address string) bool { return address != "" }
 	reachable := func(address string) bool { return isRemote(address) || p.proxied && isOpen(address) }
-	var logins, localLogins []port // the second: where a client of this host counts as local
+	var logins []port
 	for id, address := range p.clients {
 		spec := &portTable[id]
 		at := port{"the " + spec.name + " port", address}
 		if !spec.readOnly {
 			logins = append(logins, at)
-			if hasLoopback(address) || p.anonymous == "" && (portID(id) == nativePort || portID(id) == httpPort) {
-				localLogins = append(localLogins, at)
-			}
 		}
 		if flag := p.defaultLogins[id]; flag != "" && reachable(address) {
 			warnings.add(at.name, "other hosts need no credentials on %s (unset "+flag+")")
@@ -132,7 +129,7 @@ func (p reachability) exposure() exposure {
 		warnings.add(open, "other hosts can log in with the password guest through %s (set --default-password-file)")
 		expected.add(openPorts(hostOnly, logins...), "any user of this host can log in with the password guest through %s")
 	} else if p.localGuest {
-		expected.add(openPorts(isOpen, localLogins...), "any user of this host can log in with the password guest through %s")
+		expected.add(openPorts(isOpen, logins...), "any user of this host can log in with the password guest through %s")
 	}
 	peers := []port{{"the Raft port", p.raft}, {"the gossip port", p.gossip}}
 	remotePeers, remedy := openPorts(isRemote, peers...), " ("+nextTLSStep(p.clusterTLS)+")"
@@ -189,12 +186,6 @@ func openPorts(reachable func(address string) bool, all ...port) string {
 		return strings.Join(names[:n-1], ", ") + " and " + names[n-1]
 	}
 	return strings.Join(names, " and ")
-}
-
-// hasLoopback reports whether a listen address is a loopback address or a wildcard.
-func hasLoopback(address string) bool {
-	host, _, _ := net.SplitHostPort(address)
-	return host == "" || net.ParseIP(host).IsUnspecified() || !isRemote(address)
 }
 
 // isRemote reports whether other hosts may be able to reach a listen address. Names are not

@@ -23,7 +23,7 @@ func TestExposureNamesOpenPortsAndRemedies(t *testing.T) {
 		"a new node": {reachability{clients: local, localGuest: true, remoteGuest: true}, "",
 			"password guest through the native port, the amqp port and the http port"},
 		"one address": {reachability{clients: portAddresses{nativePort: "n1:1", amqpPort: "n1:2", httpPort: "n1:3"}, localGuest: true}, "",
-			"password guest through the native port and the http port"},
+			"password guest through the native port, the amqp port and the http port"},
 		"a secured cluster":          {reachability{clients: open, raft: all, gossip: all, clusterTLS: cluster.TLSRequire}, "", ""},
 		"anonymous without its port": {reachability{clients: portAddresses{amqpPort: all}, anonymous: "any"}, "", ""},
 		"anonymous from any host":    {reachability{clients: open, anonymous: "any"}, "the native port and the http port (unset --anonymous)", ""},
