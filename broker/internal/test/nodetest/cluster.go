@@ -145,7 +145,7 @@ func running(nodes []*Node) []*Node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *Node) bool { return !n.Running() })
 }
 
-// AwaitFeatureLevel waits until the leader has the highest feature level that all nodes allow.
+// AwaitFeatureLevel waits until every running node has the highest feature level that all nodes allow.
 func (c *Cluster) AwaitFeatureLevel() {
 	c.t.Helper()
 	level := fsm.MaxFeatureLevel()
@@ -154,7 +154,10 @@ func (c *Cluster) AwaitFeatureLevel() {
 			level = min(level, *limit)
 		}
 	}
-	c.Await(fmt.Sprint("feature level ", level), func() bool { return c.Leader().Machine().FeatureLevel() >= level })
+	c.Await(fmt.Sprint("feature level ", level), func() bool {
+		c.Leader()
+		return !slices.ContainsFunc(running(c.Nodes), func(n *Node) bool { return n.Machine().FeatureLevel() < level })
+	})
 }
 
 // AwaitConvergence waits until all running nodes have the same applied index and state hash.
