@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/warrenmq/warren/cluster/internal/alone"
 	"github.com/warrenmq/warren/cluster/internal/resolve"
 	"github.com/warrenmq/warren/cluster/internal/transport"
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -258,10 +259,12 @@ func (c Config) withDefaults() (Config, error) {
 			c.SnapshotRate, MinSnapshotRate)
 	}
 	if c.Alone {
-		c.closePorts()
+		host, _, _ := net.SplitHostPort(cmp.Or(c.RaftAdvertise, c.RaftAddr))
+		c.RaftAdvertise = net.JoinHostPort(host, "0") // nothing can answer on this port
+		c.GossipAdvertise, c.Network = c.RaftAdvertise, alone.Network{}
 	}
 	c.TLS.Mode = cmp.Or(c.TLS.Mode, TLSOff)
-	problems = append(problems, c.TLS.check(c.Discovery == nil))
+	problems = append(problems, c.TLS.check(c.Discovery == nil && !c.Alone))
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/warrenmq/warren/cluster/internal/alone"
 	"github.com/warrenmq/warren/cluster/internal/gossip"
 	"github.com/warrenmq/warren/cluster/internal/resolve"
 	"github.com/warrenmq/warren/cluster/internal/transport"
@@ -20,6 +21,10 @@ func (c *Config) peerNetwork(names *resolve.Cache) transport.Network {
 }
 
 func (n *Node) startDiscovery(names *resolve.Cache) error {
+	if n.config.Alone {
+		n.discovery = alone.NewDiscovery(n.self())
+		return nil
+	}
 	if n.config.Discovery != nil {
 		d, err := n.config.Discovery(n.Self())
 		if d != nil {

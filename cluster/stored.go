@@ -1,11 +1,6 @@
 package cluster
 
 import (
-	"io"
-	"slices"
-
-	"github.com/hashicorp/raft"
-
 	"github.com/warrenmq/warren/cluster/internal/peer"
 	"github.com/warrenmq/warren/cluster/internal/storage"
 	"github.com/warrenmq/warren/fsm/store/vfs"
@@ -32,20 +27,7 @@ func (s Stored) Secured() bool { return s.record.Secured }
 
 // HasOtherMembers reports whether the node's cluster has, or may have, other members. If the node
 // has ever met another, that takes reading its log.
-func (s Stored) HasOtherMembers() bool {
-	v := s.record
-	if len(v.Peers) == 0 && len(v.Founders) < 2 {
-		return false
-	}
-	found, err := storage.NewSurvey(storage.SurveyOptions{Files: s.files, DataDir: s.dir, Identity: v,
-		Check: func(io.Reader) error { return nil }})
-	if err != nil || found.LogError != nil || found.SnapshotError != nil || v.Quarantined != "" {
-		return true
-	}
-	self := raft.ServerID(v.NodeID + "@" + v.Incarnation)
-	servers := found.Configuration.Servers
-	return len(servers) == 0 || slices.ContainsFunc(servers, func(m raft.Server) bool { return m.ID != self })
-}
+func (s Stored) HasOtherMembers() bool { return storage.HasOtherMembers(s.files, s.dir, s.record) }
 
 // recordSecurity keeps peer.Record.Secured current. It is called before the ports open.
 func (n *Node) recordSecurity() error {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -134,4 +135,19 @@ func (v *Survey) scan(log raft.LogStore) error {
 		}
 	}
 	return nil
+}
+
+// HasOtherMembers reports whether the cluster of a stopped node has, or may have, other members.
+func HasOtherMembers(files vfs.FS, dir string, v peer.Record) bool {
+	if len(v.Peers) == 0 && len(v.Founders) < 2 {
+		return false
+	}
+	found, err := NewSurvey(SurveyOptions{Files: files, DataDir: dir, Identity: v,
+		Check: func(io.Reader) error { return nil }})
+	if err != nil || found.LogError != nil || found.SnapshotError != nil || v.Quarantined != "" {
+		return true
+	}
+	self := raft.ServerID(v.NodeID + "@" + v.Incarnation)
+	servers := found.Configuration.Servers
+	return len(servers) == 0 || slices.ContainsFunc(servers, func(m raft.Server) bool { return m.ID != self })
 }
