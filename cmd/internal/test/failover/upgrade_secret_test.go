@@ -34,7 +34,7 @@ func startReleasedOnHosts(t *testing.T) *upgrade {
 	proctest.Must(t, err)
 	t.Cleanup(func() { proctest.Must(t, hosts.Close()) })
 	if strings.HasPrefix(hosts.Reach(0).Raft, "127.") {
-		t.Skip("needs root and iproute2, for network namespaces")
+		t.Fatal("this test needs root and iproute2, for network namespaces")
 	}
 	c := newCluster(t, 3)
 	join := []string{hosts.Reach(0).Gossip, hosts.Reach(1).Gossip, hosts.Reach(2).Gossip}
