@@ -87,5 +87,4 @@ func (s *shovel) awaitSlot(ctx context.Context, failure error, evict func()) err
 }
 
 // commitSlot records that both ends are connected, and reports whether the shovel still had its slot.
-// One that reads an exchange is evicted last, because it loses messages while it is disconnected.
-func (s *shovel) commitSlot() bool { return s.slot.Commit(s.evict, s.spec.Source.Queue == "") }
+func (s *shovel) commitSlot() bool { return s.slot.Commit(s.evict) }

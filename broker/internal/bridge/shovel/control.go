@@ -8,7 +8,6 @@ import (
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/bridge/shovel/amqpclient"
-	"github.com/warrenmq/warren/broker/internal/format/spec"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -44,14 +43,14 @@ func RefusalText(err error) string {
 	return broker.AsError(err).Message
 }
 
-func (s *shovel) openControl(ctx context.Context, u spec.URI) (_ Control, err error) {
-	name := s.connectionName("topology")
-	if u.Local {
-		c := &localControl{cluster: s.config.Broker.ClusterName()}
-		return c, c.open(ctx, localEnd{s.config.Broker, u, name, s.checkTie}, noDeliveries{}, func(error) {})
+// openControl connects to the URI of an end, which may also be remote.
+func openControl(ctx context.Context, config *Config, e localEnd) (_ Control, err error) {
+	if e.uri.Local {
+		c := &localControl{cluster: config.Broker.ClusterName()}
+		return c, c.open(ctx, e, noDeliveries{}, func(error) {})
 	}
 	c := new(remoteControl)
-	c.conn, err = s.dialer(name).Open(ctx, u, c)
+	c.conn, err = config.dialer(e.name).Open(ctx, e.uri, c)
 	return c, err
 }
 
@@ -111,6 +110,9 @@ func (c *localControl) Do(ctx context.Context, methods ...amqp091.Method) (state
 			err = s.DeleteExchange(ctx, m.Exchange, m.IfUnused)
 		case *amqp091.QueueBind:
 			err = s.Bind(ctx, broker.Binding{Kind: fsm.ToQueue, Destination: m.Queue, Source: m.Exchange,
+				Key: m.RoutingKey, Arguments: m.Arguments})
+		case *amqp091.QueueUnbind:
+			err = s.Unbind(ctx, broker.Binding{Kind: fsm.ToQueue, Destination: m.Queue, Source: m.Exchange,
 				Key: m.RoutingKey, Arguments: m.Arguments})
 		case *amqp091.ExchangeBind:
 			err = s.Bind(ctx, exchangeBinding(m))

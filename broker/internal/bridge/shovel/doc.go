@@ -22,6 +22,8 @@
 // identifies its stream, because one that is declared again counts from 0: see stream_resume.go.
 // source_type.go finds out whether a remote queue is a stream.
 //
+// An exchange is read through a durable queue, whose name takes the place of a position: see exchangeQueue.
+//
 // A federation link is a Managed shovel: its Driver names the source queue and rewrites the messages.
 //
 // # Concurrency

@@ -16,7 +16,7 @@ type link interface {
 	vhost() uint64
 	// count returns the number of ready messages in a queue, or errNoQueue.
 	count(ctx context.Context, queue string) (uint64, error)
-	// declare creates a durable queue or, if the name is "", an exclusive one with a generated name.
+	// declare creates a durable queue, and returns its name. The broker generates one for "".
 	declare(ctx context.Context, queue string, arguments amqp091.Table) (string, error)
 	// close returns nil if the broker has processed all acknowledgements.
 	close(ctx context.Context) error

@@ -97,8 +97,7 @@ func (l *localLink) count(ctx context.Context, queue string) (uint64, error) {
 }
 
 func (l *localLink) declare(ctx context.Context, queue string, arguments amqp091.Table) (string, error) {
-	state, err := l.session.DeclareQueue(ctx,
-		broker.Queue{Name: queue, Durable: queue != "", Exclusive: queue == "", Arguments: arguments})
+	state, err := l.session.DeclareQueue(ctx, broker.Queue{Name: queue, Durable: true, Arguments: arguments})
 	return state.Name, err
 }
 

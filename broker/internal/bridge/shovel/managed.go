@@ -61,7 +61,9 @@ func (a *Attachment) rewrite(m *message) {
 
 // attach connects to the first URI that accepts it, and sets attachment and detach.
 func (s *shovel) attach(ctx context.Context, uris []spec.URI) (spec.URI, error) {
-	control, u, err := openFirst(uris, func(u spec.URI) (Control, error) { return s.openControl(ctx, u) })
+	control, u, err := openFirst(uris, func(u spec.URI) (Control, error) {
+		return openControl(ctx, s.config, localEnd{s.config.Broker, u, s.connectionName("topology"), s.checkTie})
+	})
 	if err != nil {
 		return u, err
 	}

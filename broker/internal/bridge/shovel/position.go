@@ -13,7 +13,8 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// position is how far a shovel has read a stream. Its JSON form is replicated state.
+// position is how far a shovel has read a stream, or through which queue it reads an exchange. Its JSON
+// form is replicated state.
 type position struct {
 	Source string  `json:"source"`          // see identify
 	Next   *uint64 `json:"next,omitempty"`  // offset of the first message that is not forwarded
@@ -28,19 +29,26 @@ type position struct {
 	// Plain is set if the source was last seen missing, or as a queue of another type. Every message of a
 	// stream with its name is then newer than the shovel.
 	Plain bool `json:"plain,omitempty"`
+
+	Bound string `json:"bound,omitempty"` // the name of an exchangeQueue
+	Owner string `json:"owner,omitempty"` // the ID of the cluster that reads it
 }
 
 // identify returns a digest of the keys that give a position its meaning. A position that was stored
 // for other values is ignored.
 func identify(from *spec.Source) string {
-	var places []string
-	for _, u := range from.URIs {
-		places = append(places, u.Address+"/"+u.Vhost)
-	}
-	slices.Sort(places)
 	start, _ := from.ConsumerArguments.Lookup(streamarg.OffsetName)
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %x", places, from.Queue, start.Raw))
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %x", places(from), from.Queue, start.Raw))
 	return fmt.Sprintf("%x", sum[:8])
+}
+
+// places returns the addresses and vhosts of a source, sorted and without logins.
+func places(from *spec.Source) (list []string) {
+	for _, u := range from.URIs {
+		list = append(list, u.Address+"/"+u.Vhost)
+	}
+	slices.Sort(list)
+	return list
 }
 
 // positionStore replicates the position of one shovel.
@@ -52,9 +60,8 @@ type positionStore struct {
 }
 
 // load returns the stored position if it belongs to the source, and otherwise an empty one.
-func (s *positionStore) load(from *spec.Source) (p position) {
+func (s *positionStore) load(source string) (p position) {
 	s.stored = s.watch.ShovelPosition(s.parameter)
-	source := identify(from)
 	if s.copies {
 		source += " copy"
 	}
@@ -79,7 +86,7 @@ func (s *positionStore) save(ctx context.Context, p position) error {
 		return nil
 	}
 	if err != nil && !hasCode(err, fsm.NotFound) { // a deleted shovel needs no position
-		return fmt.Errorf("store the position in the stream: %w", err)
+		return fmt.Errorf("store the shovel's position: %w", err)
 	}
 	if err == nil {
 		s.stored = string(value)

@@ -59,7 +59,7 @@ func (l *remoteLink) declare(ctx context.Context, queue string, arguments amqp09
 		arguments = ForRabbitMQ3(arguments)
 	}
 	ok, err := amqpclient.Call[*amqp091.QueueDeclareOk](ctx, l.conn,
-		&amqp091.QueueDeclare{Queue: queue, Durable: queue != "", Exclusive: queue == "", Arguments: arguments})
+		&amqp091.QueueDeclare{Queue: queue, Durable: true, Arguments: arguments})
 	if err != nil {
 		return "", err
 	}

@@ -92,8 +92,9 @@ type job struct {
 	managed   *Managed              // may be nil
 	watch     broker.ParameterWatch // identifies the leadership
 	status    *tracker
-	stopCause string // why the shovel must not run; "" if it may
-	held      bool   // see HeldReason
+	queue     *exchangeQueue // nil unless the source is an exchange
+	stopCause string         // why the shovel must not run; "" if it may
+	held      bool           // see HeldReason
 	stop      context.CancelFunc
 	done      chan struct{}
 	stopped   bool // guarded by Runner.mu
@@ -162,7 +163,8 @@ func (r *Runner) reconcile() (watch broker.ParameterWatch) {
 // update returns the job of a shovel, which it replaces if necessary. The caller holds mu.
 func (r *Runner) update(p *fsm.ShovelInfo, watch broker.ParameterWatch, accessChanged bool) *job {
 	j := r.jobs[key{p.Vhost.Number, p.Name, false}]
-	current := j != nil && !j.stopped && j.watch == watch && j.parameter.Value == p.Value && !j.released()
+	current := j != nil && !j.stopped && j.watch == watch && j.parameter.Value == p.Value && !j.released() &&
+		!j.queue.forgotten()
 	var status Status
 	if !current {
 		status.Spec, _ = spec.Parse(p.Value) // the job reports the error
@@ -212,6 +214,10 @@ func (r *Runner) start(p fsm.ParameterInfo, m *Managed, watch broker.ParameterWa
 	j := &job{parameter: p, managed: m, watch: watch, stopCause: stopCause, held: held, stop: stop, done: make(chan struct{}),
 		status: &tracker{kind: kind, status: status, log: r.config.Logger.With("vhost", p.Vhost.Name, label),
 			failures: &r.failures, progress: counts}}
+	if definition != nil && definition.Source.Exchange != "" {
+		j.queue = &exchangeQueue{from: &definition.Source, store: positionStore{watch: watch, parameter: &j.parameter},
+			log: j.status.log}
+	}
 	previous := r.jobs[k]
 	if previous != nil {
 		previous.stop()
@@ -223,6 +229,9 @@ func (r *Runner) start(p fsm.ParameterInfo, m *Managed, watch broker.ParameterWa
 		if previous != nil {
 			<-previous.done
 		}
+		if j.queue != nil {
+			j.queue.load()
+		}
 		if invalid != nil {
 			j.status.failed(invalid)
 		}
@@ -230,7 +239,7 @@ func (r *Runner) start(p fsm.ParameterInfo, m *Managed, watch broker.ParameterWa
 		if !finished {
 			<-running.Done() // a shovel that has failed stays listed
 		}
-		r.retire(k, j, finished)
+		r.retire(k, j, finished, r.releaseQueue(j, finished))
 	})
 	return j
 }
@@ -239,7 +248,7 @@ func (r *Runner) start(p fsm.ParameterInfo, m *Managed, watch broker.ParameterWa
 func (r *Runner) runShovel(running context.Context, j *job, definition *spec.Spec) (finished bool) {
 	s := &shovel{admission: r.admission, uploads: &r.uploads, watch: j.watch, config: &r.config, memory: &r.memory,
 		bodies:    storedBodies{r.config.Broker.DeliveryPool(), r.smallBodies, j.parameter.Vhost, r.config.Broker.ReserveIncoming},
-		parameter: j.parameter, spec: definition, status: j.status, managed: j.managed}
+		parameter: j.parameter, spec: definition, status: j.status, managed: j.managed, queue: j.queue}
 	if j.managed != nil { // it has no position, and without a queue's name the reader needs none
 		s.stream = &streamReader{from: &definition.Source, store: new(positionStore), now: r.config.Broker.Now}
 	} else {
@@ -254,7 +263,7 @@ func (r *Runner) runShovel(running context.Context, j *job, definition *spec.Spe
 }
 
 // retire removes a job that has ended, and keeps its status if its definition is gone.
-func (r *Runner) retire(k key, j *job, finished bool) {
+func (r *Runner) retire(k key, j *job, finished bool, reason string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.jobs[k] != j {
@@ -270,7 +279,7 @@ func (r *Runner) retire(k key, j *job, finished bool) {
 		r.reconcile() // the same definition may have been set again
 	}
 	j.status.waiting.Store(false)
-	j.status.set(state, "")
+	j.status.set(state, reason)
 	status := j.status.snapshot()
 	status.info = nil
 	r.stops.Info(j.status.log, "shovel stopped", "state", state, "forwarded", status.Forwarded)

@@ -36,6 +36,7 @@ type shovel struct {
 	spec      *spec.Spec
 	status    *tracker
 	stream    *streamReader
+	queue     *exchangeQueue // nil unless the source is an exchange
 
 	managed    *Managed    // nil for a shovel that a parameter defines
 	attachment *Attachment // of the current attempt, if it is managed
@@ -151,7 +152,7 @@ func (s *shovel) attempt() error {
 	rewriter := &rewriter{to: &s.spec.Destination, hop: hop, moves: s.spec.Source.Queue != ""}
 	t := &transfer{lifetime: s.lifetime, spec: s.spec, source: from, inbox: in, outlet: out, progress: progress,
 		stream: s.stream, rewrite: rewriter.apply, oneConsumer: &s.oneConsumer, refusedCheck: &s.refusedCheck,
-		log: s.status.log}
+		log: s.status.log, exchangeQueue: s.queue}
 	t.remote, _ = from.(*remoteSource)
 	if a := s.attachment; a != nil {
 		t.rewrite, t.demand = a.rewrite, a.Demand
@@ -178,24 +179,28 @@ func (s *shovel) connectionName(end string) string {
 	if s.managed != nil {
 		return s.managed.connectionName(end)
 	}
-	return fmt.Sprintf("Shovel %s (%s, vhost %s)", s.parameter.Name, end, s.parameter.Vhost.Name)
+	return connectionName(&s.parameter, end)
 }
 
-func (s *shovel) dialer(name string) amqpclient.Dialer {
-	return amqpclient.Dialer{Dial: s.config.Dial, Name: name, Version: s.config.Version}
+func connectionName(p *fsm.ParameterInfo, end string) string {
+	return fmt.Sprintf("Shovel %s (%s, vhost %s)", p.Name, end, p.Vhost.Name)
+}
+
+func (c *Config) dialer(name string) amqpclient.Dialer {
+	return amqpclient.Dialer{Dial: c.Dial, Name: name, Version: c.Version}
 }
 
 func (s *shovel) openSource(in *inbox) (source, error) {
 	from, name := &s.spec.Source, s.connectionName("source")
 	var reserve reserveFunc // only an upload copies the body
-	if !slices.ContainsFunc(s.spec.Destination.URIs, func(u spec.URI) bool { return !u.Local }) {
+	if !slices.ContainsFunc(s.spec.Destination.URIs, isRemote) {
 		reserve = s.config.Broker.ReserveIncoming
 	}
 	opened, u, err := openFirst(from.URIs, func(u spec.URI) (source, error) {
 		if u.Local {
 			return openLocalSource(s.running, localEnd{s.config.Broker, u, name, s.checkTie}, from, in)
 		}
-		return openRemoteSource(s.running, s.dialer(name), u, from, in, s.config, reserve)
+		return openRemoteSource(s.running, s.config.dialer(name), u, from, in, s.config, reserve)
 	})
 	if err != nil {
 		return nil, err
@@ -217,7 +222,7 @@ func (s *shovel) openDestination(ctx context.Context) (destination, error) {
 		if u.Local {
 			return openLocalDestination(ctx, localEnd{s.config.Broker, u, name, s.checkTie}, to, s.uploads, limits)
 		}
-		return openRemoteDestination(ctx, s.dialer(name), u, to)
+		return openRemoteDestination(ctx, s.config.dialer(name), u, to)
 	})
 	if err != nil {
 		return nil, err

@@ -61,7 +61,7 @@ func newStreamReader(from *spec.Source, store *positionStore, now func() time.Ti
 }
 
 func (r *streamReader) load() {
-	if r.position = r.store.load(r.from); r.copies() {
+	if r.position = r.store.load(identify(r.from)); r.copies() {
 		r.first = r.Next
 	}
 }

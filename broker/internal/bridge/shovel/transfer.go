@@ -36,9 +36,10 @@ type transfer struct {
 	stream   *streamReader
 	log      *slog.Logger
 
-	remote       *remoteSource // source, if it is a consumer of another broker
-	oneConsumer  *bool         // see shovel.oneConsumer
-	refusedCheck *bool         // see shovel.refusedCheck
+	exchangeQueue *exchangeQueue // nil if the source is a queue
+	remote        *remoteSource  // source, if it is a consumer of another broker
+	oneConsumer   *bool          // see shovel.oneConsumer
+	refusedCheck  *bool          // see shovel.refusedCheck
 
 	prefetch  int  // of the current consumer
 	inherited int  // unacknowledged deliveries of the consumer that it has replaced
@@ -62,8 +63,9 @@ func (t *transfer) prepare() (err error) {
 		if err == nil {
 			seemsEmpty, err = t.checkClassic(ready)
 		}
-	} else if t.queue, err = t.source.declare(t.running, "", nil); err == nil {
-		err = t.source.bind(t.running, t.queue, from.Exchange, from.Key)
+	} else { // a stop must not come between the declaration and the record of its name
+		ready, err = t.exchangeQueue.ensure(t.draining, t.source)
+		t.queue = t.exchangeQueue.name
 	}
 	if err == nil {
 		err = t.stream.open(t.source, seemsEmpty)

@@ -50,7 +50,7 @@ type End struct {
 	Predeclared    bool          // Queue is never declared
 }
 
-// Source is where a shovel takes messages from: Queue, or else a private queue bound to Exchange.
+// Source is where a shovel takes messages from: Queue, or else a queue of its own that is bound to Exchange.
 type Source struct {
 	End
 	Exchange, Key     string

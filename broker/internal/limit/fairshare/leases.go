@@ -32,12 +32,11 @@ func (o *lessee) held() int { return len(o.tentative) + len(o.committed) }
 
 // Lease is a claim on a slot of Leases.
 type Lease struct {
-	leases    *Leases
-	owner     uint64
-	evict     func()
-	granted   chan struct{}
-	protected bool
-	list      *[]*Lease // the list of its lessee that it is in; nil once it has ended
+	leases  *Leases
+	owner   uint64
+	evict   func()
+	granted chan struct{}
+	list    *[]*Lease // the list of its lessee that it is in; nil once it has ended
 }
 
 // NewLeases returns slots for limit committed leases, and for spare further tentative ones. Without
@@ -87,9 +86,8 @@ func (l *Lease) Wait(ctx context.Context) error {
 }
 
 // Commit records that the job has started, and replaces its evict function. If too many have started,
-// it evicts the newest job of the owner with the most. A protected job is never evicted: the new one
-// then keeps its spare slot. Commit returns false if the lease had ended.
-func (l *Lease) Commit(evict func(), protected bool) bool {
+// it evicts the newest job of the owner with the most. Commit returns false if the lease had ended.
+func (l *Lease) Commit(evict func()) bool {
 	s := l.leases
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,22 +95,16 @@ func (l *Lease) Commit(evict func(), protected bool) bool {
 	if l.list == nil || l.list != &o.tentative {
 		return l.list != nil
 	}
-	l.evict, l.protected = evict, protected
+	l.evict = evict
 	l.move(&o.committed)
-	if protected {
-		copy(o.committed[1:], o.committed)
-		o.committed[0] = l
-	}
 	if s.committed > s.limit {
 		for _, other := range s.owners {
 			if len(other.committed) > len(o.committed) {
 				o = other
 			}
 		}
-		if !o.committed[len(o.committed)-1].protected {
-			evictLast(o.committed)
-			s.grant()
-		}
+		evictLast(o.committed)
+		s.grant()
 	}
 	return true
 }

@@ -9,8 +9,8 @@ func TestLeasesEvictOnlyForAJobThatHasStarted(t *testing.T) {
 	s := NewLeases(4, 1)
 	var evicted []string
 	evict := func(name string) func() { return func() { evicted = append(evicted, name) } }
-	for _, name := range []string{"a1", "a2", "a3", "protected"} {
-		s.Request(1, nil).Commit(evict(name), name == "protected")
+	for _, name := range []string{"a1", "a2", "a3", "a4"} {
+		s.Request(1, nil).Commit(evict(name))
 	}
 	fifth := s.Request(1, nil)
 	s.Request(2, nil).Release()
@@ -18,9 +18,9 @@ func TestLeasesEvictOnlyForAJobThatHasStarted(t *testing.T) {
 		t.Fatalf("waiting: %t, evicted: %v", fifth.Waiting(), evicted)
 	}
 	b1, b2, b3 := s.Request(2, nil), s.Request(2, nil), s.Request(2, nil)
-	b1.Commit(evict("b1"), false)
-	b2.Commit(evict("b2"), false)
-	if !b3.Waiting() || !slices.Equal(evicted, []string{"a3", "a2"}) {
+	b1.Commit(evict("b1"))
+	b2.Commit(evict("b2"))
+	if !b3.Waiting() || !slices.Equal(evicted, []string{"a4", "a3"}) {
 		t.Fatalf("waiting: %t, evicted: %v", b3.Waiting(), evicted)
 	}
 	b1.Release()
@@ -40,7 +40,7 @@ func TestLeasesShareTentativeSlots(t *testing.T) {
 			t.Errorf("owner %d holds %d", owner, o.held())
 		}
 	}
-	if all[7].Commit(nil, false) {
+	if all[7].Commit(nil) {
 		t.Error("an evicted lease was committed")
 	}
 	for _, l := range all {
@@ -48,17 +48,5 @@ func TestLeasesShareTentativeSlots(t *testing.T) {
 	}
 	if s.held != 0 || len(s.owners) != 0 {
 		t.Errorf("%d slots and %d owners remain", s.held, len(s.owners))
-	}
-}
-
-func TestLeasesNeverEvictAProtectedJob(t *testing.T) {
-	s := NewLeases(4, 1)
-	for _, owner := range []uint64{1, 1, 1, 1, 2} {
-		if l := s.Request(owner, nil); l.Waiting() || !l.Commit(func() { t.Error("a job was evicted") }, owner == 1) {
-			t.Fatalf("owner %d got no slot", owner)
-		}
-	}
-	if !s.Request(3, nil).Waiting() {
-		t.Error("a job got a slot beyond the spare ones")
 	}
 }

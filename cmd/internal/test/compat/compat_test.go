@@ -110,6 +110,9 @@ func testFixture(t *testing.T, name string, v variant) {
 	if level >= levelShovelTies {
 		n.inEachVhost(t, func(s *session) { checkShovelTies(n.Machine(), s) })
 	}
+	if level >= levelExchangeShovels {
+		n.inEachVhost(t, checkExchangeShovel)
+	}
 	if level >= fsm.LevelFederation {
 		n.inEachVhost(t, func(s *session) { checkFederation(n.Machine(), s) })
 	}

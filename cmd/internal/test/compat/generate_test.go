@@ -110,6 +110,15 @@ func generate(t *testing.T, binary string, v variant) []byte {
 		await(t, "an audit entry", func() bool { return takeCheckpoint(late, "").Index > idle.Index })
 		r.Checkpoints = append(r.Checkpoints, takeCheckpoint(late, "audit"))
 	}
+	if v == copies { // a copy of a busy queue has more redelivered messages than the record
+		last, since := idle.Index, time.Now()
+		await(t, "an idle second", func() bool {
+			if index := takeCheckpoint(late, "").Index; index != last {
+				last, since = index, time.Now()
+			}
+			return time.Since(since) > time.Second
+		})
+	}
 	// A node remembers the hashes of only its last 1,024 entries.
 	r.Checkpoints = slices.DeleteFunc(r.Checkpoints, func(c checkpoint) bool { return c.Index+1000 < idle.Index })
 	status, err := late.conn.ClusterStatus(late.ctx)

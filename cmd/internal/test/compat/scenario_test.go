@@ -49,6 +49,7 @@ var scenario = []struct {
 	{"adoption of the default user", writeAdoption},
 	{"imported definitions", writeImported},
 	{"ties of shovels", writeShovelTies},
+	{"shovel from an exchange", writeExchangeShovel},
 	{"federation", writeFederation},
 	{"deferred messages", writeDeferred},
 	{"random exchange", writeRandom},

@@ -30,6 +30,7 @@ func testShovelConsumers(t *testing.T, rabbit *broker) {
 		{"workers", testLinkWhoseWorkersComeAndGo},
 		{"stops", testStopsDuringABacklog},
 		{"empty", testShovelOfAnEmptyAutoDeleteQueue},
+		{"exchange", testShovelFromAnExchange},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			vhost := "consumers-" + test.name
@@ -178,6 +179,35 @@ func testShovelOfAnEmptyAutoDeleteQueue(up, down *site) {
 	})
 	_, err := up.ch.QueueDeclarePassive("q", true, true, false, false, nil)
 	must(up.t, err)
+}
+
+// testShovelFromAnExchange uses a login that may declare only server-named queues, in a vhost whose
+// default queue type has no such names.
+func testShovelFromAnExchange(up, down *site) {
+	t, p := up.t, newProxy(up.t, up.broker)
+	up.put(t, `{"default_queue_type": "quorum"}`, "vhosts", up.vhost)
+	up.put(t, `{"password": "secret", "tags": ""}`, "users", "subscriber")
+	up.put(t, `{"configure": "^amq\\.gen-", "write": "^amq\\.gen-", "read": "^amq\\.(gen-|topic)"}`,
+		"permissions", up.vhost, "subscriber")
+	down.declare("out", false, nil)
+	down.put(t, fmt.Sprintf(`{"value": {"src-uri": "amqp://subscriber:secret@%s/%s", "src-exchange": "amq.topic",
+		"src-exchange-key": "a.*", "dest-uri": "amqp:///%[2]s", "dest-queue": "out", "reconnect-delay": 2}}`,
+		p.address, up.vhost), "parameters", "shovel", down.vhost, "s")
+	await(t, "the shovel", func() bool {
+		var status struct{ State string }
+		must(t, down.api.Get(t.Context(), adminapi.Path("shovels", "vhost", down.vhost, "s"), &status))
+		return status.State == "running"
+	})
+	p.cut()
+	appendNumbered(t, up.ch, "amq.topic", "a.b", 0, 100)
+	expectIDs(t, down.consumeAll("out"), 0, 100)
+
+	must(t, down.api.Do(t.Context(), http.MethodDelete, adminapi.Path("parameters", "shovel", down.vhost, "s"), nil, nil))
+	await(t, "the deletion of the queue", func() bool {
+		var queues []struct{ Name string }
+		must(t, up.api.Get(t.Context(), adminapi.Path("queues", up.vhost), &queues))
+		return len(queues) == 0
+	})
 }
 
 func (s *site) declare(queue string, autoDelete bool, arguments amqp.Table) {
