@@ -8,11 +8,15 @@ import (
 	"log/slog"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/format/spec"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
+
+// rebindAfter is how long a shovel from an exchange is idle before it binds its queue again.
+const rebindAfter = 2 * time.Second
 
 // exchangeQueue is the durable queue through which a shovel reads an exchange.
 //
@@ -71,20 +75,20 @@ func (q *exchangeQueue) ensure(ctx context.Context, s source) (ready uint64, err
 	if err != nil {
 		return 0, err
 	}
-	p := position{Source: identifyExchange(q.from), Bound: q.name, Owner: q.store.watch.State().ClusterID()}
-	if err := q.store.save(ctx, p); errors.Is(err, errStartOver) {
-		q.store.load(p.Source)
+	if err := q.record(ctx, q.from); errors.Is(err, errStartOver) {
+		q.store.load(identifyExchange(q.from))
 		return 0, err
 	} else if err != nil {
 		return 0, err
 	}
 	q.recorded.Store(true)
-	return ready, s.bind(ctx, q.name, q.from.Exchange, q.from.Key)
+	return ready, q.bind(ctx, s)
 }
 
 func (q *exchangeQueue) declare(ctx context.Context, s source) error {
 	// Only a classic queue can have a generated name, whatever the vhost's default type is.
-	arguments, _ := amqp091.AppendMap(nil, amqp091.Map{"x-queue-type": "classic", "x-internal-purpose": "shovel"})
+	arguments, _ := amqp091.AppendMap(nil, amqp091.Map{"x-queue-type": "classic",
+		"x-internal-purpose": "shovel " + q.store.parameter.Name})
 	name, err := s.declare(ctx, "", arguments)
 	switch {
 	case err != nil:
@@ -100,65 +104,14 @@ func (q *exchangeQueue) declare(ctx context.Context, s source) error {
 	return nil
 }
 
-// needed reports whether the shovel, as it is defined now, reads the queue.
-func (q *exchangeQueue) needed() bool {
-	p := q.store.parameter
-	current, ok := q.store.watch.State().Shovel(p.Vhost.Number, p.Name)
-	if !ok || q.store.load(identifyExchange(q.from)).Bound != q.name {
-		return false
-	}
-	definition, err := spec.Parse(current.Value)
-	return err != nil || identifyExchange(&definition.Source) == identifyExchange(q.from)
+// bind is repeated while the shovel is idle, because an exchange that is deleted and declared again has
+// lost its bindings.
+func (q *exchangeQueue) bind(ctx context.Context, s source) error {
+	return s.bind(ctx, q.name, q.from.Exchange, q.from.Key)
 }
 
-// remove stops the queue from collecting, and deletes it unless it has messages that are wanted.
-func (q *exchangeQueue) remove(ctx context.Context, c Control, wanted bool) error {
-	_, err := c.Do(ctx, &amqp091.QueueUnbind{Queue: q.name, Exchange: q.from.Exchange, RoutingKey: q.from.Key})
-	if err != nil && Refusal(err) != amqp091.NotFound {
-		return err
-	}
-	state, err := c.Do(ctx, &amqp091.QueueDeclare{Queue: q.name, Passive: true})
-	switch {
-	case Refusal(err) == amqp091.NotFound && saysNoQueue(RefusalText(err)):
-		return nil
-	case err != nil:
-		return err
-	case wanted && state.Ready > 0:
-		return fmt.Errorf("it holds %d messages, and receives no more", state.Ready)
-	}
-	_, err = c.Do(ctx, &amqp091.QueueDelete{Queue: q.name, IfUnused: true, IfEmpty: wanted})
-	return err
-}
-
-// releaseQueue removes the queue of a job that has ended, unless its shovel still needs that. It returns
-// a sentence about a queue that may remain, or "". A finished shovel has moved all that was asked for.
-func (r *Runner) releaseQueue(j *job, finished bool) (leftover string) {
-	q := j.queue
-	if q == nil || q.name == "" || r.config.Broker.WatchParameters() != j.watch || q.needed() {
-		return ""
-	}
-	_ = r.admission.starts.wait(context.Background(), j.parameter.Vhost.Number)
-	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
-	defer cancel()
-	name := connectionName(&j.parameter, "topology")
-	c, u, err := openFirst(q.from.URIs, func(u spec.URI) (Control, error) {
-		if u.Local { // the queue is the shovel's own, and the URI's user may be gone
-			u = spec.URI{Local: true, Vhost: u.Vhost}
-		} else if j.held || r.config.Disabled {
-			return nil, errors.New("shovels are held or disabled")
-		}
-		return openControl(ctx, &r.config, localEnd{r.config.Broker, u, name, func(spec.URI) error { return nil }})
-	})
-	if err == nil {
-		err = q.remove(ctx, c, !finished)
-		_ = c.close(ctx)
-	} else if _, exists := j.watch.State().Vhost(u.Vhost); u.Local && !exists {
-		return ""
-	}
-	if err == nil {
-		return ""
-	}
-	q.log.Warn("the queue of a shovel may remain at its source; move its messages and delete it", "queue", q.name,
-		"source", u.String(), "reason", err)
-	return fmt.Sprintf("its queue %q may remain at the source: %v", q.name, err)
+// record stores the queue's name for the shovel that reads from.
+func (q *exchangeQueue) record(ctx context.Context, from *spec.Source) error {
+	owner := q.store.watch.State().ClusterID()
+	return q.store.save(ctx, position{Source: identifyExchange(from), Bound: q.name, Owner: owner})
 }

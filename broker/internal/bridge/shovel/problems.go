@@ -2,9 +2,13 @@ package shovel
 
 import (
 	"fmt"
+	"slices"
+	"sync"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/format/spec"
 	"github.com/warrenmq/warren/broker/internal/internode/nodeinfo"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // namedPerKind limits the shovels that Problems names for each kind of problem.
@@ -29,6 +33,37 @@ func (k *problemKind) add(s *Status, effect, cause string) {
 		Summary: fmt.Sprintf("shovel %.60q in vhost %.60q %s%s", s.Name, s.Vhost.Name, effect, cause)})
 }
 
+// leftovers remembers the latest queues that shovels have left at their sources. Safe for concurrent use.
+type leftovers struct {
+	mu   sync.Mutex
+	list []leftover // guarded by mu; oldest first
+}
+
+type leftover struct {
+	summary string
+	at      time.Time
+}
+
+func (l *leftovers) add(p *fsm.ParameterInfo, queue string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	summary := fmt.Sprintf("shovel %.60q in vhost %.60q has left the queue %.60q at its source", p.Name, p.Vhost.Name, queue)
+	l.list = append(slices.Delete(l.list, 0, max(len(l.list)+1-namedPerKind, 0)), leftover{summary, time.Now()})
+}
+
+// problems reports each queue for keepHistory, because a remote one cannot be watched.
+func (l *leftovers) problems() (list []nodeinfo.Problem) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, q := range l.list {
+		if time.Since(q.at) < keepHistory {
+			list = append(list, nodeinfo.Problem{Summary: q.summary,
+				Advice: "move its messages and delete it, unless you have done so; this node's log names all such queues"})
+		}
+	}
+	return list
+}
+
 // Problems names the shovels that have outlived a vhost, a user or a permission, and those that wait
 // for a shared resource or a full queue. It does not wait for the Runner.
 func Problems(r *Runner) (list []nodeinfo.Problem) {
@@ -36,7 +71,7 @@ func Problems(r *Runner) (list []nodeinfo.Problem) {
 	if jobs == nil {
 		return nil
 	}
-	list = r.holdProblems()
+	list = append(r.holdProblems(), r.leftovers.problems()...)
 	revoked := problemKind{advice: SetAgain(spec.Component) + ", or unset --revoked-shovels"}
 	stopped := problemKind{advice: SetAgain(spec.Component)}
 	waiting := problemKind{advice: "delete shovels, and set max-shovels for the vhosts that have the most"}

@@ -69,6 +69,7 @@ type Runner struct {
 	defined         atomic.Pointer[[]*job] // as of the last reconcile
 	held            atomic.Bool            // likewise
 	failures, stops ratelog.Limiter
+	leftovers       leftovers
 	work            sync.WaitGroup
 
 	mu      sync.Mutex

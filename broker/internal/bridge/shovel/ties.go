@@ -98,10 +98,12 @@ func sameRecord(before, p *fsm.ShovelInfo) bool {
 }
 
 // checkTie fails if the shovel must not use a local URI, as of the current replicated state.
-func (s *shovel) checkTie(u spec.URI) error {
-	p, ok := s.watch.Shovel(&s.parameter)
+func (s *shovel) checkTie(u spec.URI) error { return checkTie(s.watch, &s.parameter, u) }
+
+func checkTie(watch broker.ParameterWatch, listed *fsm.ParameterInfo, u spec.URI) error {
+	p, ok := watch.Shovel(listed)
 	if !ok {
-		return fmt.Errorf("the %s was changed or deleted", s.parameter.Component)
+		return fmt.Errorf("the %s was changed or deleted", listed.Component)
 	}
 	if cause := brokenTie(&p, u); cause != "" {
 		return errors.New(cause + "; " + SetAgain(p.Component))

@@ -144,15 +144,15 @@ func (t *transfer) round(started func()) error {
 			return err
 		}
 		idle := t.idleTimeout()
-		checking := idle == 0 && t.missesDeletion()
-		if checking {
-			idle = maxStreamSilence
+		var check func() error
+		if idle == 0 {
+			idle, check = t.idleCheck()
 		}
 		// With half of the window in a batch, the source refills while the destination works.
 		batch, err := t.take(min((max(t.prefetch, t.inherited)+1)/2, maxBatch), idle, t.outlet.current.life().Done())
 		switch {
-		case errors.Is(err, errIdle) && checking:
-			if err := t.checkSilentStream(); err != nil {
+		case errors.Is(err, errIdle) && check != nil:
+			if err := check(); err != nil {
 				return err
 			}
 			continue
@@ -193,6 +193,18 @@ func (t *transfer) idleTimeout() time.Duration {
 		return idleAfter
 	}
 	return 0
+}
+
+// idleCheck returns a check for a fault that the source does not report, and how long the source may be
+// silent before it. Both are zero if none is needed.
+func (t *transfer) idleCheck() (after time.Duration, check func() error) {
+	switch {
+	case t.exchangeQueue != nil:
+		return rebindAfter, func() error { return sourceError(t.exchangeQueue.bind(t.draining, t.source)) }
+	case t.missesDeletion():
+		return maxStreamSilence, t.checkSilentStream
+	}
+	return 0, nil
 }
 
 // wanted returns the number of messages that are still to be forwarded.

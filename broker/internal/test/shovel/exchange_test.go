@@ -109,9 +109,9 @@ func TestBacklogOfAnExchangeSurvivesInterruptions(t *testing.T) {
 
 // endings are the ways in which a shovel stops needing the queue for its exchange.
 var endings = map[string]func(*route){
-	"deleted":     func(r *route) { r.home.api.Must("DELETE", parameterPath, "") },
-	"other queue": func(r *route) { r.start() },
-	"other key":   func(r *route) { r.define(exchangeToOut, `"src-exchange-key":"b.*"`) },
+	"deleted":          func(r *route) { r.home.api.Must("DELETE", parameterPath, "") },
+	"other queue":      func(r *route) { r.start() },
+	"missing exchange": func(r *route) { r.define(exchangeToOut, `"src-exchange":"missing"`) },
 }
 
 func TestEmptyQueueOfAnExchangeEndsWithItsShovel(t *testing.T) {
@@ -138,7 +138,9 @@ func TestQueueWithMessagesOutlivesItsShovelAndIsNamed(t *testing.T) {
 				r.startBlocked()
 				queue := r.source.generatedQueues()[0]
 				end(r)
-				r.home.Await("the warning", func() bool { return r.home.log.Count(leftQueue, queue, "20 messages") == 1 })
+				r.home.Await("the warning", func() bool { return r.home.log.Count(leftQueue, queue, "holds 20") == 1 })
+				advance(10 * time.Second)
+				r.home.api.Expect("GET", "/v1/problems", "", 200, queue)
 				if name == "deleted" {
 					r.home.awaitStatus(status{State: "deleted", Reason: queue})
 				}
@@ -147,6 +149,55 @@ func TestQueueWithMessagesOutlivesItsShovelAndIsNamed(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestShovelKeepsItsBacklogWithAnotherKey(t *testing.T) {
+	onRoutes(t, []string{local, pull}, func(t *testing.T, r *route) {
+		r.startBlocked()
+		r.define(exchangeToOut, `"src-exchange-key":"*.b"`)
+		r.source.publishNumbers("a.b", 20, 40) // during the change
+		r.home.awaitStatus(status{State: "running", Flow: "flow"})
+		r.source.publishNumbers("a.old", 100, 105)
+		r.source.publishNumbers("new.b", 40, 45)
+		r.home.crash(r.home.Leader())
+		r.reconnect()
+		r.to.Call(&amqp091.QueueDelete{Queue: "out"})
+		expectArrivals(t, r.to, 45)
+		if queues := r.source.generatedQueues(); len(queues) != 1 {
+			t.Errorf("the source has the queues %q, want one", queues)
+		}
+	})
+}
+
+func TestKeptQueueCollectsOnlyWhatTheNewLoginMayRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newTenants(t)
+		s.api.Permit("%2F", "ann", ".*", ".*", "amq.gen|amq.topic")
+		ann := s.api.As("ann")
+		ann.Must("PUT", parameterPath, definition("amqp://ann@", "amqp://", exchangeToOut))
+		s.awaitStatus(status{State: "running"})
+		ann.Must("PUT", parameterPath, definition("amqp://ann@", "amqp://", exchangeToOut+`,"src-exchange":"amq.fanout"`))
+		s.awaitStatus(status{State: "terminated", Reason: "ACCESS_REFUSED"})
+		if bindings := s.api.Must("GET", "/api/exchanges/%2F/amq.fanout/bindings/source", "").Body; strings.Contains(bindings, "amq.gen") {
+			t.Errorf("the exchange has the bindings %s", bindings)
+		}
+	})
+}
+
+func TestShovelFollowsAnExchangeThatIsDeclaredAgain(t *testing.T) {
+	onRoutes(t, []string{local, localPoll, pull, migration}, func(t *testing.T, r *route) {
+		r.from.Exchange("events", "fanout")
+		r.define(exchangeToOut, `"src-exchange":"events"`)
+		r.home.awaitStatus(status{State: "running"})
+		r.from.Call(&amqp091.ExchangeDelete{Exchange: "events"})
+		r.from.Exchange("events", "fanout")
+		advance(3 * time.Second)
+		r.from.Put("events", "", "0")
+		expectArrivals(t, r.to, 1)
+
+		r.from.Call(&amqp091.ExchangeDelete{Exchange: "events"})
+		r.home.awaitStatus(status{State: "terminated", Reason: "no exchange 'events'"})
+	})
 }
 
 func TestUnreachableQueueOfADeletedShovelIsNamed(t *testing.T) {
