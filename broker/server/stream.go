@@ -42,7 +42,7 @@ func (o observer) Applied(a fsm.Applied) (kept bool) {
 }
 
 func (s *Server) newStream(c *Config) *stream.Server {
-	s.streams.Attach(replica.Env{Machine: s.machine, Unrepairable: s.broker.Unrepairable,
+	s.streams.Attach(replica.Env{Machine: s.machine, Logger: c.Logger, Unrepairable: s.broker.Unrepairable,
 		SinceServed: func() time.Duration { return holder.SinceServed(s.holder) },
 		KnownIndex:  func() uint64 { return holder.KnownIndex(s.holder) }})
 	host := cmp.Or(remoteHost(c.Cluster.Clients.AMQP), remoteHost(c.Cluster.Clients.Native))

@@ -26,6 +26,7 @@ const (
 	nodeDown        = "node down"
 	notResumable    = "low feature level"
 	nodeLate        = "node late"
+	nodeBehind      = "node behind"
 	stateReplaced   = "snapshot installed"
 	leaderTooLong   = "no leader for 10 s"
 	noJustification = ""
@@ -43,6 +44,8 @@ func (t *timeline) justify(c amqpcheck.Connection, node string, resumable bool) 
 		return noJustification
 	case c.Consumes && t.wasLate(c, node):
 		return nodeLate
+	case c.ReadsLocally && t.was(behind, node, c.Opened, c.Ended):
+		return nodeBehind
 	case t.lostReceipts(c):
 		return stateReplaced
 	case t.unserved(node, c.Served, c.Ended) >= leaderWait:
@@ -160,7 +163,7 @@ func (t *timeline) describe(origin, start, end time.Time) string {
 		}
 	}
 	kinds := [...]string{down: "down", cut: "cut off from ", slow: "slow", stalled: "stalled", restored: "restored",
-		wasReset: "reset"}
+		behind: "behind", wasReset: "reset"}
 	for _, tr := range t.troubles {
 		if tr.overlaps(start, end) {
 			lines = append(lines, fmt.Sprintf("%s was %s%s from %s to %s", tr.node, kinds[tr.kind], tr.peer, at(tr.start), at(tr.end)))

@@ -126,7 +126,7 @@ func (c *Cluster) Start(i int) error {
 	}
 	m.stable = m.stable.Reopen()
 	p := &process{machine: m, gate: newGate(), network: c.Net.Attach(m.name), done: make(chan struct{})}
-	log := slog.New(restoreWatcher{c.Log.Handler(), c.timeline, m.name}).With("host", m.name)
+	log := slog.New(logWatcher{c.Log.Handler(), c.timeline, m.name}).With("host", m.name)
 	config := server.Config{
 		Cluster: cluster.Config{NodeID: m.name, DataDir: dataDir, RaftAddr: fmt.Sprintf("%s:%d", m.name, 5680+m.port), GossipAddr: m.name + ":5690",
 			BootstrapExpect: Nodes, SegmentBytes: segmentBytes, SnapshotBytes: snapshotBytes,

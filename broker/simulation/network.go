@@ -306,11 +306,17 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 
 // Close closes both directions. The peer reads the data in flight and then gets EOF.
 func (c *conn) Close() error {
-	c.out.change(func(s *stream) { s.ended, s.endsAt = true, time.Now().Add(maxDelay) })
+	_ = c.CloseWrite()
 	c.in.change(func(s *stream) { s.readerClosed = true })
 	c.net.mu.Lock()
 	delete(c.net.conns, c)
 	c.net.mu.Unlock()
+	return nil
+}
+
+// CloseWrite closes the sending direction.
+func (c *conn) CloseWrite() error {
+	c.out.change(func(s *stream) { s.ended, s.endsAt = true, time.Now().Add(maxDelay) })
 	return nil
 }
 

@@ -3,7 +3,6 @@ package simulation
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"sync"
 	"time"
 
@@ -36,6 +35,7 @@ const (
 	slow                        // its packets or fsyncs are delayed
 	stalled                     // its fsyncs block
 	restored                    // it replaced its state with a snapshot or a peer's state
+	behind                      // it refuses stream consumers, because its replica lags
 	wasReset                    // node is a client's host, whose connections were reset
 )
 
@@ -86,7 +86,7 @@ func (t *timeline) end(match func(trouble) bool) {
 
 // started records the start of a process.
 func (t *timeline) started(p *process) {
-	t.end(func(tr trouble) bool { return tr.kind == down && tr.node == p.machine.name })
+	t.end(func(tr trouble) bool { return (tr.kind == down || tr.kind == behind) && tr.node == p.machine.name })
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.running[p.machine.name] = p
@@ -140,23 +140,25 @@ func (t *timeline) isResumable(node string) bool {
 	return true
 }
 
-// restoreMessages are logged by a node that has replaced its state.
-var restoreMessages = []string{"restored the state", "replaced the state with a copy from another node"}
-
-// restoreWatcher is a log handler that records when a node replaces its state.
-type restoreWatcher struct {
+// logWatcher is a log handler that records the troubles that only a node's log shows.
+type logWatcher struct {
 	slog.Handler
 	timeline *timeline
 	node     string
 }
 
-func (w restoreWatcher) Enabled(ctx context.Context, level slog.Level) bool {
+func (w logWatcher) Enabled(ctx context.Context, level slog.Level) bool {
 	return level >= slog.LevelInfo || w.Handler.Enabled(ctx, level)
 }
 
-func (w restoreWatcher) Handle(ctx context.Context, r slog.Record) error {
-	if slices.Contains(restoreMessages, r.Message) {
+func (w logWatcher) Handle(ctx context.Context, r slog.Record) error {
+	switch r.Message {
+	case "restored the state", "replaced the state with a copy from another node":
 		w.timeline.lasts(restored, w.node, 0)
+	case "too far behind the leader to serve stream consumers":
+		w.timeline.begin(behind, w.node, "")
+	case "serving stream consumers again":
+		w.timeline.end(func(tr trouble) bool { return tr.kind == behind && tr.node == w.node })
 	}
 	if !w.Handler.Enabled(ctx, r.Level) {
 		return nil
@@ -164,10 +166,10 @@ func (w restoreWatcher) Handle(ctx context.Context, r slog.Record) error {
 	return w.Handler.Handle(ctx, r)
 }
 
-func (w restoreWatcher) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return restoreWatcher{w.Handler.WithAttrs(attrs), w.timeline, w.node}
+func (w logWatcher) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return logWatcher{w.Handler.WithAttrs(attrs), w.timeline, w.node}
 }
 
-func (w restoreWatcher) WithGroup(name string) slog.Handler {
-	return restoreWatcher{w.Handler.WithGroup(name), w.timeline, w.node}
+func (w logWatcher) WithGroup(name string) slog.Handler {
+	return logWatcher{w.Handler.WithGroup(name), w.timeline, w.node}
 }

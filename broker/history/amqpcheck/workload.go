@@ -38,6 +38,7 @@ type Connection struct {
 	Dialed, Opened, Ended time.Time
 	Served                time.Time // when the last request that a verified leader answered was sent, or Dialed
 	Consumes              bool      // it may have had deliveries or a reply consumer
+	ReadsLocally          bool      // it may have read a stream from its node's replica
 	Forced                bool      // the broker or the network ended it
 	Code                  amqp091.Code
 	Text                  string // reply text or, if Code is 0, the network error

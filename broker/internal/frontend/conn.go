@@ -145,15 +145,19 @@ func (c *Conn) Linger(timeout time.Duration) {
 	_, _ = io.Copy(io.Discard, c.reads)
 }
 
-// Hangup is Linger for a protocol whose client learns of the end only from its socket. It closes Out,
-// and then the socket's sending half.
+// Hangup is CloseOutput and Linger, for a protocol whose client learns of the end only from its socket.
 func (c *Conn) Hangup(timeout time.Duration) {
+	c.CloseOutput()
+	c.Linger(timeout)
+}
+
+// CloseOutput closes Out, and then the socket's sending half. It does not block, and may be repeated.
+func (c *Conn) CloseOutput() {
 	c.Out.Close()
 	c.Go(func() {
 		<-c.written
 		_ = netio.CloseWrite(c.socket.Conn)
 	})
-	c.Linger(timeout)
 }
 
 // Login authenticates the client. The protocol sets the method, the mechanism and the credentials

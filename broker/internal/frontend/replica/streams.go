@@ -6,6 +6,7 @@ package replica
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +21,7 @@ const maxLag = 10
 // Env holds the dependencies of Streams.
 type Env struct {
 	Machine      *fsm.Machine
+	Logger       *slog.Logger
 	SinceServed  func() time.Duration // since this node last heard a serving leader
 	KnownIndex   func() uint64        // the highest index that the leader is known to have applied
 	Unrepairable func(*fsm.CorruptError) bool
@@ -137,13 +139,21 @@ func (s *Streams) reportChanges() {
 	}
 }
 
+// setBehind logs a change before the readers see it. Only Run calls it.
 func (s *Streams) setBehind(behind bool) {
+	if behind == s.IsBehind() {
+		return
+	}
+	if behind {
+		s.env.Logger.Info("too far behind the leader to serve stream consumers")
+	} else {
+		s.env.Logger.Info("serving stream consumers again")
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch was := isClosed(s.behind); {
-	case behind && !was:
+	if behind {
 		close(s.behind)
-	case was && !behind:
+	} else {
 		s.behind = make(chan struct{})
 	}
 }

@@ -2,6 +2,7 @@ package stream_test
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -178,6 +179,16 @@ func (a *client) expect(want ...string) {
 		}
 	}
 	equal(a.c, strings.Join(got, "; "), strings.Join(want, "; "))
+}
+
+// expectEnd requires that the socket ends without a Close after the given events, and that the node has
+// logged the reason.
+func (a *client) expectEnd(reason string, events ...string) {
+	a.c.Helper()
+	a.expect(append(events, io.EOF.Error())...)
+	if a.c.log.Count("closed a stream connection", reason) == 0 {
+		a.c.Fatalf("no node has logged the reason %q:\n%s", reason, &a.c.log)
+	}
 }
 
 // receive returns the next n messages or more, and grants credit for them.

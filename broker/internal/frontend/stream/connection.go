@@ -1,13 +1,10 @@
 package stream
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"runtime"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
@@ -16,14 +13,8 @@ import (
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 )
 
-const (
-	// lingerTimeout is how long a client has to store its last offsets, and to answer a Close.
-	lingerTimeout = 2 * time.Second
-	// resultTimeout limits each wait of a closing connection for the leader.
-	resultTimeout = 10 * time.Second
-	// yieldEvery keeps a flood of frames that need no waiting from delaying other clients.
-	yieldEvery = 512
-)
+// yieldEvery keeps a flood of frames that need no waiting from delaying other clients.
+const yieldEvery = 512
 
 // connection is the server side of one connection.
 type connection struct {
@@ -42,6 +33,7 @@ type connection struct {
 
 	// Only the reader uses these fields.
 	reader      *frame.Reader
+	greeted     bool           // the client's properties have been answered
 	identity    *auth.Identity // nil before the login
 	client      broker.Client
 	subscribed  uint64            // subscriptions so far
@@ -215,73 +207,6 @@ func (n *connection) warn(event string, r *refusal) {
 
 // fail ends the connection, unless it is closing already. It does not block.
 func (n *connection) fail(err error) { n.channel.Abort(err) }
-
-// CloseSoon implements frontend.StreamWatcher.
-func (n *connection) CloseSoon(reason string) { n.ForceClose(reason) }
-
-// close lets the frames so far take effect, and then releases the session. A group's next member thus
-// finds the offsets that this client has stored. last is the frame that was read last.
-func (n *connection) close(cause error, last *frame.Request) {
-	n.BeforeRead = nil
-	n.ReportBuffered(0)
-	asked, r := cause == errClosed && last.Key == frame.Close, closeOf(cause)
-	if n.channel != nil {
-		unfinished := n.finishWork()
-		r = cmp.Or(closeOf(n.Failure()), closeOf(n.channel.TakeFailure()), closeOf(n.offsets.failure()), r, unfinished)
-	}
-	if r != nil {
-		if r.code != frame.StreamUnavailable {
-			n.warn("closed a stream connection after an error", r)
-		}
-		if n.session != nil {
-			n.session.ReportUnread("an error or a shutdown")
-		}
-		n.Out.Append(func(b []byte) []byte { return frame.AppendClose(b, r.code, r.reason) })
-		if n.channel != nil && !asked && !errors.Is(cause, frame.ErrTooLarge) {
-			n.readLastOffsets()
-		}
-	}
-	if n.session != nil {
-		_ = n.session.Close() // or else a leader cleans up
-	}
-	if asked && r == nil {
-		n.answer(last, frame.OK, nil)
-	}
-	n.Hangup(lingerTimeout)
-}
-
-// finishWork stops the deliveries, and waits for the results of the publishes and offsets so far.
-// It returns nil unless offsets may not be stored.
-func (n *connection) finishWork() *refusal {
-	for _, s := range n.listSubscriptions() {
-		s.stop()
-	}
-	n.session.Drain(false)
-	n.turn <- struct{}{} // no stream is being dropped, or will be
-	for _, p := range n.publishers {
-		p.stopWatching()
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), resultTimeout)
-	defer cancel()
-	_ = n.session.AwaitResults(ctx) // the client repeats what has no confirm
-	if n.offsets.flush(ctx) != nil {
-		return refuse(frame.StreamUnavailable, "the last offsets may not have been stored")
-	}
-	return nil
-}
-
-// readLastOffsets stores the offsets that a client sends before it answers the server's Close.
-func (n *connection) readLastOffsets() {
-	n.ResumeReads(lingerTimeout)
-	for r := new(frame.Request); n.read(r) == nil && r.Key&^frame.Response != frame.Close; {
-		if r.Key == frame.StoreOffset {
-			n.storeOffset(r)
-		}
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), resultTimeout)
-	defer cancel()
-	_ = n.offsets.flush(ctx)
-}
 
 // Deliver implements frontend.Handler. The leader delivers nothing to this protocol.
 func (n *connection) Deliver(broker.Delivery) {}

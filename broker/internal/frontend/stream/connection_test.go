@@ -3,6 +3,7 @@ package stream_test
 import (
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -59,7 +60,8 @@ func TestProtocolNeedsItsFeatureLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := start(t, func(s *server.Config) { s.Cluster.MaxFeatureLevel = new(uint16(fsm.LevelStreamProtocol - 1)) })
 		_, err := c.dial(c.Leader()).Open(webtest.Root, webtest.Password, "/")
-		equal(c, strings.Contains(fmt.Sprint(err), "once every node is upgraded"), true)
+		equal(c, err, io.EOF)
+		equal(c, c.log.Count("once every node is upgraded"), 1)
 	})
 }
 
@@ -101,7 +103,7 @@ func TestEachRequestNeedsItsPermission(t *testing.T) {
 			{"delete-super", func(u *client) error { return u.named(frame.DeleteSuperStream, "super") }},
 			{"store", func(u *client) error {
 				u.StoreOffset("n", "s", 1)
-				if err := u.Close(); err != nil && strings.Contains(err.Error(), "code 16") {
+				if u.Close() == io.EOF {
 					return streamtest.Refusal(frame.AccessRefused)
 				}
 				return nil
@@ -142,7 +144,7 @@ func TestRevocationEndsPublishersAndSubscriptions(t *testing.T) {
 		writer.expect("dropped s 6")
 		reader.expect()
 		c.api().Must("DELETE", "/api/users/u", "")
-		reader.expect("closed with code")
+		reader.expectEnd("user")
 	})
 }
 
@@ -172,7 +174,7 @@ func TestWebServiceDecidesLoginsAndPermissions(t *testing.T) {
 		a.StoreOffset("n", "s", 3)
 		equal(c, a.query(frame.QueryOffset, "n"), 3)
 		a.StoreOffset("n", "other", 3)
-		a.expect("code 16")
+		a.expectEnd("ACCESS_REFUSED")
 	})
 }
 

@@ -91,7 +91,7 @@ func TestOffsetsAreReturnedExactly(t *testing.T) {
 		b := c.connect(a.node)
 		equal(c, b.query(frame.QueryOffset, "1499"), 2999)
 		b.StoreOffset(strings.Repeat("n", 256), "s", 1)
-		b.expect("code 17: an offset was not stored")
+		b.expectEnd("an offset was not stored")
 	})
 }
 
@@ -285,19 +285,6 @@ func TestReplayKeepsToItsCreditAndTheChunkSize(t *testing.T) {
 	})
 }
 
-func TestOperatorsCloseKeepsTheLastOffsets(t *testing.T) {
-	run(t, func(c *cluster, a *client) {
-		rows, err := c.Leader().Broker().Connections()
-		c.ok(err)
-		for offset := range uint64(100) {
-			a.StoreOffset("n", "s", offset)
-		}
-		c.ok(c.Leader().Broker().CloseSession(rows[0].Name, "for a test"))
-		a.expect("for a test")
-		equal(c, c.connect(a.node).query(frame.QueryOffset, "n"), 99)
-	})
-}
-
 func TestOperatorsCloseDoesNotDependOnTheClientsNode(t *testing.T) {
 	run(t, func(c *cluster, a *client) {
 		leader := c.Leader().Broker()
@@ -306,7 +293,7 @@ func TestOperatorsCloseDoesNotDependOnTheClientsNode(t *testing.T) {
 		heal := c.Partition(a.node)
 		c.ok(leader.CloseSession(rows[0].Name, "for a test"))
 		heal()
-		equal(c, strings.Contains(a.Err().Error(), "closed with code 6"), true)
+		equal(c, a.Err(), io.EOF)
 	})
 }
 
@@ -459,7 +446,7 @@ func TestNodeThatFallsBehindSendsItsReadersAway(t *testing.T) {
 		pass(9 * time.Second)
 		a.expect()
 		pass(3 * time.Second)
-		a.expect("behind the leader")
+		a.expectEnd("behind the leader")
 		b := c.connect(a.node)
 		c.refused(b.Subscribe(0, "s", first, 9), frame.StreamUnavailable)
 		slow.Store(nil)

@@ -11,7 +11,7 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// refusal is an error with the protocol's code. Only a close can tell the client the reason.
+// refusal is an error with the protocol's code. The client learns only the code, except from a Close.
 type refusal struct {
 	code   frame.Code
 	reason string
@@ -53,7 +53,7 @@ func refusalOf(err error) *refusal {
 	return &refusal{frame.PreconditionFailed, e.Message}
 }
 
-// closeOf returns what to tell the client about the end of its connection, or nil for nothing.
+// closeOf returns why the node ends a connection, or nil if its client or the network has.
 func closeOf(err error) *refusal {
 	e, fromBroker := errors.AsType[*broker.Error](err)
 	switch r := refusalOf(err); {

@@ -88,7 +88,7 @@ func TestSilentMemberIsClosed(t *testing.T) {
 		pass(59 * time.Second)
 		b.expect()
 		pass(time.Second)
-		a.expect("has not answered a ConsumerUpdate")
+		a.expectEnd("has not answered a ConsumerUpdate")
 		b.awaitUpdate(true)
 	})
 }

@@ -27,6 +27,7 @@ const (
 func (n *connection) handshake(r *frame.Request) error {
 	switch {
 	case r.Key == frame.PeerProperties:
+		n.greeted = true
 		n.describeClient(r.Properties)
 		c := &n.server.config
 		cluster := c.ClusterName()

@@ -98,7 +98,7 @@ func TestNamedPublisherStopsAtItsFirstRefusal(t *testing.T) {
 			a.expect("confirm 0 [1]")
 			a.Publish(0, refused)
 			a.Publish(0, entries(3, "c")...)
-			a.expect("error 0 [2] 17", "error 0 [3] 17", cause)
+			a.expectEnd(cause, "error 0 [2] 17", "error 0 [3] 17")
 
 			b := c.connect(a.node)
 			c.ok(b.DeclarePublisher(0, "p", "s"))

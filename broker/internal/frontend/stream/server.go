@@ -47,8 +47,8 @@ type Address struct {
 // Server serves the connections of the stream protocol. It is safe for concurrent use.
 type Server struct {
 	*frontend.Server
-	config  Config
-	warning ratelog.Limiter
+	config          Config
+	warning, closes ratelog.Limiter
 
 	unpacking  fairshare.Turns // by vhost
 	large      *connio.Pool    // holds the sub-batches that unpack to more than a frame
@@ -59,8 +59,9 @@ type Server struct {
 func NewServer(c Config) *Server {
 	c.MaxMessage, c.Frontend.Protocol = min(cmp.Or(c.MaxMessage, fsm.MaxInlineBody), fsm.MaxInlineBody), protocols.Stream
 	c.Frontend.HandshakeTimeout = cmp.Or(c.Frontend.HandshakeTimeout, 10*time.Second)
-	s := &Server{config: c, warning: ratelog.Limiter{Burst: 10}, unpacking: fairshare.Turns{PerKey: unpackersPerVhost},
-		large: connio.NewPool(func() int64 { return int64(max(c.MaxInFlight/2, frame.MaxUnpacked)) }, nil)}
+	s := &Server{config: c, warning: ratelog.Limiter{Burst: 10}, closes: ratelog.Limiter{Burst: 10},
+		unpacking: fairshare.Turns{PerKey: unpackersPerVhost},
+		large:     connio.NewPool(func() int64 { return int64(max(c.MaxInFlight/2, frame.MaxUnpacked)) }, nil)}
 	s.Server = frontend.NewServer(c.Frontend, func(c *frontend.Conn) { newConnection(s, c).run() })
 	return s
 }

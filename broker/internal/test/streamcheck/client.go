@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"time"
 
-	"github.com/warrenmq/warren/broker/internal/frontend/replica"
 	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
 	"github.com/warrenmq/warren/broker/internal/test/streamtest"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -43,7 +43,7 @@ func (c *client) attempt(consumes bool, serve func(*conn) (bool, error)) (done b
 	config := &c.w.config
 	c.attempts++
 	n := &conn{record: Connection{Client: fmt.Sprint(c.name, "-", c.attempts), Node: c.node, Consumes: consumes,
-		Dialed: time.Now(), Served: time.Now()}}
+		ReadsLocally: consumes, Dialed: time.Now(), Served: time.Now()}}
 	ctx, cancel := context.WithTimeout(c.w.running, time.Second)
 	defer cancel()
 	socket, err := config.Dial(ctx, n.record.Client, c.node)
@@ -69,15 +69,14 @@ func (c *client) attempt(consumes bool, serve func(*conn) (bool, error)) (done b
 func (c *client) ended(r *Connection, err error) {
 	r.Ended, r.Forced, r.Text = time.Now(), err != nil, fmt.Sprint(err)
 	c.w.config.History.Note("%s ended: %v", r.Client, err)
-	closed, told := errors.AsType[*streamtest.Closed](err)
+	_, closed := errors.AsType[*streamtest.Closed](err)
 	_, refused := errors.AsType[streamtest.Refusal](err)
 	switch {
-	case c.w.running.Err() != nil || told && closed.Reason == replica.ErrBehind.Error():
-	case refused || told && closed.Code != frame.StreamUnavailable ||
-		errors.Is(err, errWrong) || errors.Is(err, streamtest.ErrInvalid) || errors.Is(err, streamtest.ErrTimeout):
+	case c.w.running.Err() != nil:
+	case refused || closed || errors.Is(err, errWrong) || errors.Is(err, streamtest.ErrInvalid) || errors.Is(err, streamtest.ErrTimeout):
 		c.w.config.History.Violation("connection %s: %v", r.Client, err)
 	default:
-		if told {
+		if err == io.EOF { // this protocol's form of a forced close
 			r.Code = amqp091.ConnectionForced
 		}
 		c.w.ledger.ended(*r)

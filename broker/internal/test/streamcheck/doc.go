@@ -12,6 +12,7 @@
 //   - The group receives every message, and only while a member is active. It receives one twice only
 //     if a fault has ended the connection of one of the two members.
 //   - A stream that is deleted under a consumer, and declared again, continues its offsets.
+//   - No connection ends with a Close, after which clients do not reconnect.
 //
 // The caller judges the connections that the broker closed.
 package streamcheck

@@ -51,18 +51,17 @@ type Counts struct {
 // Result describes a finished workload.
 type Result struct {
 	Counts
-	// Connections leaves out those that a node has closed because it was behind.
 	Connections []Connection
 }
 
 // Connection describes a connection that has ended. It has the fields of amqpcheck.Connection.
 type Connection struct {
-	Client                        string
-	Node                          int
-	Dialed, Opened, Ended, Served time.Time
-	Consumes, Forced              bool
-	Code                          amqp091.Code
-	Text                          string
+	Client                         string
+	Node                           int
+	Dialed, Opened, Ended, Served  time.Time
+	Consumes, ReadsLocally, Forced bool
+	Code                           amqp091.Code
+	Text                           string
 }
 
 // Workload is a set of running clients.

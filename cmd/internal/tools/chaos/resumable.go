@@ -183,7 +183,7 @@ func (r *run) judgeClose(c amqpcheck.Connection) Closed {
 	switch {
 	case c.Code == 0 || c.Code == amqp091.ConnectionForced:
 		reason, fault := r.cluster.faults.Judge(closes.Close{Node: c.Node, Served: c.Served, Ended: c.Ended,
-			Lost: c.Code == 0, Consumes: c.Consumes})
+			Lost: c.Code == 0, Consumes: c.Consumes, ReadsLocally: c.ReadsLocally})
 		if reason == closes.NodeStopped || !r.injector.snapshots.forbidsClose(c.Node, c.Ended) {
 			closed.Reason, closed.Fault = string(reason), fault
 		}

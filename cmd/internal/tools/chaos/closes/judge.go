@@ -26,6 +26,7 @@ type Close struct {
 	Served, Ended time.Time
 	Lost          bool // the socket closed without connection.close
 	Consumes      bool // the connection may have held deliveries
+	ReadsLocally  bool // it may have read a stream from its node's replica
 }
 
 // Reason is a kind of justified close.
@@ -36,6 +37,7 @@ const (
 	NodeStopped   Reason = "its node stopped"
 	StateReplaced Reason = "the new leader had replaced its state"
 	NodeLate      Reason = "its node was late for a new leader"
+	NodeBehind    Reason = "its node was 10 s behind the leader"
 	NoLeader      Reason = "its node had no leader for 10 s"
 )
 
@@ -48,6 +50,9 @@ func (t *Timeline) Judge(c Close) (reason Reason, fault string) {
 	// A running node sends connection.close, which only the network can lose.
 	if _, ok := t.in(c.Node, c.Served, c.Ended, Network); c.Lost && !ok {
 		return "", ""
+	}
+	if fault, ok := t.in(c.Node, c.Served, c.Ended, behind); ok && c.ReadsLocally {
+		return NodeBehind, fault
 	}
 	for _, change := range t.find(elected, c.Served, c.Ended) {
 		if fault, ok := t.in(change.node, c.Served, change.to, replaced); ok {

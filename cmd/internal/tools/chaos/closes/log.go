@@ -25,6 +25,7 @@ func (t *Timeline) AddLog(node int, log []byte) {
 		for ; len(exits) > 0 && exits[0].Before(at); exits = exits[1:] {
 			t.End(node, elected, exits[0])
 			t.End(node, serving, exits[0])
+			t.End(node, behind, exits[0])
 		}
 	}
 	for line := range bytes.Lines(log) {
@@ -64,6 +65,10 @@ func (t *Timeline) addEvent(node int, message string, at time.Time, took time.Du
 		t.End(node, serving, at)
 	case "this process was paused or starved of CPU":
 		past(Frozen, "CPU starvation")
+	case "too far behind the leader to serve stream consumers":
+		t.Begin(node, behind, "a lagging replica", at)
+	case "serving stream consumers again":
+		t.End(node, behind, at)
 	case "restored the state":
 		past(replaced, "snapshot install")
 	case "replaced the state with a copy from another node":

@@ -21,6 +21,7 @@ const (
 	replaced = iota + Stalled + 1 // it installs a snapshot or a repair
 	elected                       // it leads, and does not serve clients yet
 	serving
+	behind // it refuses stream consumers, because its replica lags
 )
 
 // forever is the end of a span that has not ended.
