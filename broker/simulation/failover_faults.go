@@ -16,6 +16,7 @@ var failoverFaults = []fault{
 	{"failover with an impaired follower", 8, (*Nemesis).impairFollower},
 	{"restart", 4, (*Nemesis).restart},
 	{"partition", 6, (*Nemesis).partition},
+	{"freeze", 6, (*Nemesis).freeze},
 	{"one-way", 4, (*Nemesis).oneWay},
 	{"vanish", 2, (*Nemesis).vanish},
 	{"bridge", 2, (*Nemesis).bridge},

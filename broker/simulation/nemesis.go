@@ -43,6 +43,7 @@ var usualFaults = []fault{
 	{"bridge", 2, (*Nemesis).bridge},
 	{"flapping", 2, (*Nemesis).flapping},
 	{"late", 2, (*Nemesis).addLatency},
+	{"freeze", 2, (*Nemesis).freeze},
 	{"crash", 6, (*Nemesis).crash},
 	{"vanish", 2, (*Nemesis).vanish},
 	{"power", 2, (*Nemesis).power},

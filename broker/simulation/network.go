@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -110,6 +111,21 @@ func (n *Net) delay(from, to string) time.Duration {
 // Reset breaks all connections of a host, as the exit of its process would. A peer behind a cut
 // path notices only after the path heals.
 func (n *Net) Reset(host string) { n.reset(func(c *conn) bool { return c.from == host }) }
+
+// holdInput makes each connection from one of the peers to a host deliver nothing for a random time.
+func (n *Net) holdInput(host string, peers []string, longest time.Duration) {
+	held := map[*conn]time.Time{}
+	n.mu.Lock()
+	for c := range n.conns {
+		if c.from == host && slices.Contains(peers, c.to) {
+			held[c] = time.Now().Add(time.Duration(n.rand.Int64N(int64(longest))))
+		}
+	}
+	n.mu.Unlock()
+	for c, until := range held {
+		c.in.change(func(s *stream) { s.heldUntil = until })
+	}
+}
 
 // reset breaks the connections of which one end matches.
 func (n *Net) reset(match func(*conn) bool) {
@@ -340,6 +356,7 @@ type stream struct {
 	endsAt       time.Time
 	readerClosed bool // the reader has closed
 	broken       bool
+	heldUntil    time.Time // the reader gets nothing earlier
 	readUntil    time.Time
 	writeUntil   time.Time
 	changed      chan struct{} // closed on the next change to the stream; nil if no goroutine is waiting
@@ -411,6 +428,8 @@ func (s *stream) read(b []byte) (int, error) {
 			return 0, syscall.ECONNRESET
 		case passed(s.readUntil):
 			return 0, os.ErrDeadlineExceeded
+		case time.Now().Before(s.heldUntil):
+			s.await(earlier(s.readUntil, s.heldUntil), nil)
 		case open && len(s.chunks) > 0 && !time.Now().Before(s.chunks[0].at):
 			n := copy(b, s.chunks[0].bytes)
 			if s.chunks[0].bytes = s.chunks[0].bytes[n:]; len(s.chunks[0].bytes) == 0 {

@@ -84,3 +84,23 @@ func (n *Nemesis) addLatency(ctx context.Context, i int) {
 	n.hold(ctx, 2500*time.Millisecond)
 	n.cluster.Net.Heal()
 }
+
+// wakeTime is how long a process that wakes may take to read from a socket again.
+const wakeTime = 300 * time.Millisecond
+
+// freeze stops a node's disk and its traffic with the other nodes. It then reads their connections in a
+// random order, like a process that wakes. Its timers keep running, because virtual time has one clock.
+func (n *Nemesis) freeze(ctx context.Context, i int) {
+	c, m, length := n.cluster, n.cluster.machines[i], n.between(time.Second, 4*time.Second)
+	if c.failovers && n.rand.IntN(3) == 0 {
+		length += 5 * time.Second
+	}
+	n.cutOff(i)
+	c.timeline.lasts(stalled, m.name, length)
+	m.process.gate.stallFor(length)
+	pause(ctx, length)
+	c.timeline.lasts(slow, m.name, wakeTime)
+	c.Net.holdInput(m.name, c.Names(), wakeTime)
+	c.Net.Heal()
+	pause(ctx, wakeTime)
+}

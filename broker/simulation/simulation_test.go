@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
 	"os"
@@ -71,6 +72,21 @@ func TestFailovers(t *testing.T) {
 		c.failovers = true
 		// Only just above the longest pause, which also shortens the wait at the end of a run.
 		c.Configure = func(s *server.Config) { s.Broker.AbandonedAfter = 12 * time.Second }
+	})
+}
+
+// TestFrozenNodes freezes leaders and followers, while readers of streams lose their access and groups
+// change their members.
+func TestFrozenNodes(t *testing.T) {
+	runSeeds(t, testenv.Scaled(2, 20), 0, func(_ uint64, c *Cluster) {
+		c.failovers, c.stream = true, true
+		c.Configure = func(s *server.Config) { s.Broker.AbandonedAfter = 12 * time.Second }
+		c.Harm = func(ctx context.Context, n *Nemesis) {
+			for ; ctx.Err() == nil; pause(ctx, n.between(500*time.Millisecond, 2*time.Second)) {
+				n.Did["freeze"]++
+				n.freeze(ctx, n.victim())
+			}
+		}
 	})
 }
 

@@ -19,7 +19,8 @@ var errWrong = errors.New("wrong")
 // client connects to one node after another. It belongs to one goroutine.
 type client struct {
 	w              *Workload
-	name           string
+	name, user     string
+	revoked        bool // the user is losing its access, which justifies any close
 	rand           *rand.Rand
 	node, attempts int
 }
@@ -53,12 +54,12 @@ func (c *client) attempt(consumes bool, serve func(*conn) (bool, error)) (done b
 	defer context.AfterFunc(c.w.running, func() { _ = socket.Close() })()
 	n.Conn = streamtest.New(socket, config.Patience)
 	defer n.Abort()
-	if _, err := n.Open(config.User, config.Password, "/"); err != nil {
+	if _, err := n.Open(c.user, config.Password, "/"); err != nil {
 		return false
 	}
 	config.History.Note("%s connected to n%d", n.record.Client, c.node+1)
 	n.record.Opened, n.move = time.Now(), time.After(time.Duration(c.rand.Int64N(2*int64(meanStay))))
-	if done, err = serve(n); err == nil || err == streamtest.Refusal(frame.StreamUnavailable) {
+	if done, err = serve(n); err == nil && !c.revoked || err == streamtest.Refusal(frame.StreamUnavailable) {
 		err = n.Close()
 	}
 	c.ended(&n.record, err)
@@ -75,7 +76,7 @@ func (c *client) ended(r *Connection, err error) {
 	case c.w.running.Err() != nil:
 	case refused || closed || errors.Is(err, errWrong) || errors.Is(err, streamtest.ErrInvalid) || errors.Is(err, streamtest.ErrTimeout):
 		c.w.config.History.Violation("connection %s: %v", r.Client, err)
-	default:
+	case !c.revoked:
 		if err == io.EOF { // this protocol's form of a forced close
 			r.Code = amqp091.ConnectionForced
 		}

@@ -11,6 +11,8 @@
 //   - Every reader sees the same message at an offset, and skips none.
 //   - The group receives every message, and only while a member is active. It receives one twice only
 //     if a fault has ended the connection of one of the two members.
+//   - A member receives nothing that was published after another had taken over, and a reader nothing
+//     that was published after its user had lost access.
 //   - A stream that is deleted under a consumer, and declared again, continues its offsets.
 //   - No connection ends with a Close, after which clients do not reconnect.
 //

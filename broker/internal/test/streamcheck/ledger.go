@@ -1,9 +1,11 @@
 package streamcheck
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 )
 
 // ledger holds what the clients have observed. It is safe for concurrent use.
@@ -13,12 +15,14 @@ type ledger struct {
 	mu          sync.Mutex
 	partitions  [partitions]partition
 	connections []Connection
+	sent        map[string]time.Time // by body
 }
 
 type partition struct {
 	bodies    []string          // by offset
 	receivers [][]*Connection   // the group's members, by offset
 	confirmed map[string]uint64 // the highest ID, by publisher
+	turns     []*turn
 }
 
 // entrySize returns the number of messages in a publisher's entry.
@@ -90,7 +94,7 @@ func (l *ledger) check() (c Counts) {
 			l.violation("%s: %v", streams[i], err)
 		}
 		repeated, err := p.checkGroup()
-		if err != nil {
+		if err = errors.Join(err, l.checkTurns(p.turns)); err != nil {
 			l.violation("%s: %v", streams[i], err)
 		}
 		c.Messages, c.Repeated = c.Messages+len(p.bodies), c.Repeated+repeated

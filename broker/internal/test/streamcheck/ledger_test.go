@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestLedgerFindsEachFault(t *testing.T) {
@@ -20,8 +21,14 @@ func TestLedgerFindsEachFault(t *testing.T) {
 		"lost":             {correct, func(l *ledger) { l.confirm(0, "q", 2) }, "entry 2 of q was confirmed"},
 		"replicas differ":  {correct, func(l *ledger) { l.receive(0, 1, "r 1 0", nil) }, "offset 1 of"},
 		"skipped by group": {correct, func(l *ledger) { l.receive(0, 5, "r 1 0", nil) }, "has not received offset 5"},
-		"duplicate":        {[]string{"p 1 0", "p 1 0"}, func(*ledger) {}, `want "p 2 0"`},
-		"part of a batch":  {correct[:4], func(*ledger) {}, `want "p 2 2"`},
+		"two members": {correct, func(l *ledger) {
+			at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
+			l.send("q 1 0")
+			l.beginTurn(0, &turn{member: "b", from: at(3), to: at(4)})
+			l.beginTurn(0, &turn{member: "a", from: at(1), to: at(2), newest: "q 1 0"})
+		}, "published after b had taken over"},
+		"duplicate":       {[]string{"p 1 0", "p 1 0"}, func(*ledger) {}, `want "p 2 0"`},
+		"part of a batch": {correct[:4], func(*ledger) {}, `want "p 2 2"`},
 	} {
 		var got string
 		l := &ledger{violation: func(format string, args ...any) { got += fmt.Sprintf(format, args...) }}

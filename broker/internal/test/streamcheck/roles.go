@@ -72,6 +72,7 @@ func (p *publisher) send(c *conn, from, to uint64, sentAt []time.Time) []time.Ti
 		bodies := make([]string, entrySize(id))
 		for i := range bodies {
 			bodies[i] = body(p.name, id, i)
+			p.w.ledger.send(bodies[i])
 		}
 		e := streamtest.Entry{ID: id, Encoded: streamtest.Message(bodies[0])}
 		if len(bodies) > 1 {
@@ -124,6 +125,7 @@ func (m *member) serve(c *conn) (bool, error) {
 	}
 	var active [partitions]bool
 	var next [partitions]uint64
+	var turns [partitions]*turn
 	return c.consume(func() bool { return m.w.consuming.Err() != nil }, func(e streamtest.Event) error {
 		switch {
 		case (e.Key == frame.ConsumerUpdate && e.Active) == active[e.ID]:
@@ -131,6 +133,11 @@ func (m *member) serve(c *conn) (bool, error) {
 		case e.Key != frame.ConsumerUpdate:
 			if err := m.receive(c, e, &next[e.ID], &c.record); err != nil {
 				return err
+			}
+			for _, body := range e.Messages {
+				if t := turns[e.ID]; m.w.ledger.sentAt(string(body)).After(m.w.ledger.sentAt(t.newest)) {
+					t.newest = string(body)
+				}
 			}
 			c.StoreOffset(group, streams[e.ID], next[e.ID]-1)
 			return nil
@@ -142,6 +149,8 @@ func (m *member) serve(c *conn) (bool, error) {
 			if next[e.ID] = 0; found {
 				next[e.ID] = stored + 1
 			}
+			turns[e.ID] = &turn{member: c.record.Client, from: c.record.Served, to: time.Now()}
+			m.w.ledger.beginTurn(int(e.ID), turns[e.ID])
 			m.w.handovers.Add(1)
 		}
 		m.w.config.History.Note("%s: active is %t for %s, at %d", c.record.Client, e.Active, streams[e.ID], next[e.ID])

@@ -33,6 +33,7 @@ type Config struct {
 	Nodes          int
 	Dial           func(ctx context.Context, client string, node int) (net.Conn, error)
 	User, Password string
+	Users          Users // nil for no temporary readers
 	Seed           uint64
 	History        *history.History // receives notes and violations
 	Pace           time.Duration    // the mean time between a publisher's frames
@@ -46,6 +47,7 @@ type Counts struct {
 	Handovers int // activations of the group's members
 	Repeated  int // the group's deliveries that a fault has caused
 	Replaced  int // streams that have continued a deleted one
+	Revoked   int // subscriptions whose users have lost their access
 }
 
 // Result describes a finished workload.
@@ -66,10 +68,10 @@ type Connection struct {
 
 // Workload is a set of running clients.
 type Workload struct {
-	config                      Config
-	ledger                      *ledger
-	burstEnd                    atomic.Int64 // Unix nanoseconds
-	resent, handovers, replaced atomic.Int64
+	config                                   Config
+	ledger                                   *ledger
+	burstEnd                                 atomic.Int64 // Unix nanoseconds
+	resent, handovers, replaced, revocations atomic.Int64
 
 	producing, consuming, running      context.Context // they end in this order
 	stopProducing, stopConsuming, stop context.CancelFunc
@@ -96,6 +98,9 @@ func Start(ctx context.Context, config Config) (*Workload, error) {
 		w.publishers.Go(func() { p.run(false, p.serve) })
 		w.consumers.Go(func() { m.run(true, m.serve) })
 		w.consumers.Go(func() { r.run(true, r.serve) })
+		if config.Users != nil {
+			w.consumers.Go((&temporaryReader{w.newClient("temporary", i), i % partitions}).run)
+		}
 	}
 	r := &replacer{w.newClient("replacer", 0)}
 	w.publishers.Go(func() { r.run(true, r.serve) })
@@ -103,7 +108,7 @@ func Start(ctx context.Context, config Config) (*Workload, error) {
 }
 
 func (w *Workload) newClient(role string, i int) *client {
-	return &client{w: w, name: fmt.Sprint("stream-", role, i), node: i,
+	return &client{w: w, name: fmt.Sprint("stream-", role, i), user: w.config.User, node: i,
 		rand: rand.New(rand.NewPCG(w.config.Seed, uint64(5552+i)<<8|uint64(role[0])))}
 }
 
@@ -163,6 +168,7 @@ func (w *Workload) Finish() Result {
 	w.Stop()
 	counts := w.ledger.check()
 	counts.Resent, counts.Handovers, counts.Replaced = int(w.resent.Load()), int(w.handovers.Load()), int(w.replaced.Load())
+	counts.Revoked = int(w.revocations.Load())
 	return Result{counts, w.ledger.connections}
 }
 
