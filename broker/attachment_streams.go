@@ -123,6 +123,11 @@ func (s *Session) noStream(name string) error {
 
 // queryStreams answers link.QueryStreams.
 func (s *Session) queryStreams(ctx context.Context, q *link.StreamQuery) ([]link.StreamInfo, error) {
+	if q.Logged {
+		if err := s.leadership.system.Barrier(ctx); err != nil {
+			return nil, err
+		}
+	}
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
 	}

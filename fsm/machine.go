@@ -160,11 +160,12 @@ type Machine struct {
 
 	applying sync.Mutex      // held across a state change and its notification, to keep them in order
 	buffer   *entryBuffer    // entries applied during a state transfer (see Keep); guarded by applying
-	mu       sync.RWMutex    // guards opaqueState, files, bodies, hashes and failed
+	mu       sync.RWMutex    // guards opaqueState and the fields up to it
 	files    *msgstore.Files // message files in use; replaced together with the state
 	bodies   msgstore.Entries
 	hashes   hashRing
-	failed   error // the error that stopped Apply
+	failed   error  // the error that stopped Apply
+	access   uint64 // see AccessVersion
 
 	opaqueState any // a *state; see stateOf
 
@@ -220,7 +221,7 @@ func (m *Machine) applyAt(index, term uint64, entry []byte, at segment.Position,
 		defer m.mu.Unlock()
 		return nil, true, m.failed
 	}
-	churn := s.churn
+	churn, newTerm := s.churn, term != s.term
 	if s.featureLevel < feature.LinkedSegments || m.files == nil {
 		at = segment.Position{}
 	}
@@ -250,6 +251,9 @@ func (m *Machine) applyAt(index, term uint64, entry []byte, at segment.Position,
 		h.Number = 0 // no proposal waits for a batch that was built in another term
 	}
 	e := &s.entry
+	if newTerm || e.accessChanged || e.restored {
+		m.access++
+	}
 	applied := Applied{Index: index, Term: term, Number: h.Number, Results: results, Steps: e.steps,
 		Grown: e.grown, Deleted: e.deleted, Dying: e.died, Deadly: e.deadly, Overfull: e.overfull,
 		Limited: e.limited, Resources: e.resourcesChanged, Access: e.accessChanged, Users: e.users,

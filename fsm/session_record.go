@@ -37,6 +37,14 @@ func (m *Machine) SessionRecords() []SessionRecord {
 	return records
 }
 
+// AccessVersion returns a number of this node that rises whenever the term or a user's access may have
+// changed, and whether a session has a record.
+func (m *Machine) AccessVersion(id Session) (version uint64, recorded bool) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.access, stateOf(m).records.has(id)
+}
+
 // ClientRecords returns the records that RecordClient has created, sorted by session, each as the
 // command that would create it. The caller must not modify the slices in a Source.
 func (m *Machine) ClientRecords() []RecordClient {

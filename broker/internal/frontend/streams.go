@@ -68,6 +68,9 @@ func (c *Channel) DeleteStream(ctx context.Context, name string, number uint64) 
 // QueueOf returns the number of a consumer's queue, or 0 if the consumer has ended.
 func (c *Channel) QueueOf(tag string) uint64 { return holder.QueueOf(c.held(), tag) }
 
+// SessionID returns the ID of the channel's session.
+func (c *Channel) SessionID() fsm.Session { return holder.SessionOf(c.held()) }
+
 // ReportProgress tells the leader what a consumer has read on this node.
 func (c *Channel) ReportProgress(p link.ReadProgress) { holder.ReportProgress(c.held(), p) }
 

@@ -88,6 +88,13 @@ func QueueOf(ch *Channel, tag string) uint64 {
 	return 0
 }
 
+// SessionOf returns the ID of a channel's session.
+func SessionOf(ch *Channel) fsm.Session {
+	ch.session.mu.Lock()
+	defer ch.session.mu.Unlock()
+	return ch.session.id
+}
+
 // ReportProgress tells the leader what a consumer has read on this node. It sets p.Consumer.
 func ReportProgress(ch *Channel, p link.ReadProgress) {
 	ch.notifyOfReader(link.Progressed, p, func(s *link.StreamState) { s.Next = p.Next })

@@ -4,17 +4,18 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sort"
 	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
+	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 	"github.com/warrenmq/warren/broker/internal/limit/replay"
 	"github.com/warrenmq/warren/fsm"
 )
 
 const (
-	// maxSilence bounds how long a reader continues after a revocation that it has not heard of, and
-	// how long two members of a group may read at once.
+	// maxSilence bounds how long a reader gets older messages after a revocation that it has not heard of.
 	maxSilence     = 3 * time.Second
 	contactRetry   = 50 * time.Millisecond
 	errorRetry     = time.Second
@@ -60,13 +61,14 @@ type Sink interface {
 // Reader reads one stream for one consumer. It holds no messages while it waits.
 type Reader struct {
 	streams *Streams
+	client  *Client
 	stream  uint64
-	vhost   string
-	budget  *connio.Budget
+	member  bool
 	sink    Sink
 	wake    chan struct{} // capacity 1
 
 	// Only Run uses these fields.
+	since          uint64 // see Client.admits
 	next, reported uint64
 	sent, missed   uint64 // since the last report
 	reportedAt     time.Time
@@ -74,9 +76,9 @@ type Reader struct {
 	pace           replay.Pace
 }
 
-// NewReader returns a reader of a vhost's stream. budget covers the messages that exceed a read's size.
-func (s *Streams) NewReader(vhost string, stream uint64, budget *connio.Budget, sink Sink) *Reader {
-	return &Reader{streams: s, stream: stream, vhost: vhost, budget: budget, sink: sink, wake: make(chan struct{}, 1)}
+// NewReader returns a reader of a stream. member says that it is in a group.
+func (c *Client) NewReader(stream uint64, member bool, sink Sink) *Reader {
+	return &Reader{streams: c.streams, client: c, stream: stream, member: member, sink: sink, wake: make(chan struct{}, 1)}
 }
 
 // Wake makes the reader ask its sink again. It does not block, and any goroutine may call it.
@@ -84,29 +86,33 @@ func (r *Reader) Wake() { signal(r.wake) }
 
 // wait says what a reader waits for, besides Wake.
 type wait struct {
+	none     bool // it continues at once
 	messages bool
 	timeout  time.Duration // 0 for none
 }
 
-// Run reads from a sequence on. It returns nil when ctx ends, or ErrBehind. It waits while this node lacks
-// the stream or that sequence. Calls must not overlap.
+// Run reads from a sequence on. It returns nil when ctx ends, and otherwise ErrBehind or an error of
+// Session.Check. It waits while this node lacks the stream or that sequence. Calls must not overlap.
 func (r *Reader) Run(ctx context.Context, from uint64) error {
 	defer r.streams.Watch(r.stream, nil)()
+	r.since = r.client.asked.Load()
 	r.next, r.count, r.pace = from, firstCount, replay.Pace{Sizes: &sizes}
 	defer r.pace.Count(&r.streams.limits, false)
 	defer r.report()
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
-	for ctx.Err() == nil {
+	err := r.client.prove(ctx) // now, so that the first message need not wait for it
+	for err == nil && ctx.Err() == nil {
 		grown, behind := r.streams.signals(r.stream) // before the read, so that no append is missed
 		if isClosed(behind) {
 			return ErrBehind
 		}
-		more, w := r.step(ctx)
+		var w wait
+		w, err = r.step(ctx)
 		if due := r.reportIfDue(); due > 0 && (w.timeout == 0 || due < w.timeout) {
 			w.timeout = due
 		}
-		if more {
+		if w.none || err != nil {
 			continue
 		}
 		if !w.messages {
@@ -125,7 +131,10 @@ func (r *Reader) Run(ctx context.Context, from uint64) error {
 		case <-ctx.Done():
 		}
 	}
-	return nil
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
 }
 
 // reportIfDue returns how long a report has to wait, or 0.
@@ -147,40 +156,61 @@ func (r *Reader) report() {
 	}
 }
 
-// step reads once. more is true if it should be called again at once.
-func (r *Reader) step(ctx context.Context) (more bool, w wait) {
+// step reads once.
+func (r *Reader) step(ctx context.Context) (w wait, err error) {
 	s := r.streams
-	chunks := r.sink.Capacity()
-	if chunks == 0 {
-		return false, wait{}
+	if r.sink.Capacity() == 0 {
+		return wait{}, nil
 	}
 	if s.env.SinceServed() > maxSilence {
-		return false, wait{timeout: contactRetry}
+		return wait{timeout: contactRetry}, nil
 	}
 	end, published := s.env.Machine.StreamEnd(r.stream)
 	plan := r.pace.Plan(&s.limits, r.next, end, published, time.Since(s.began))
-	switch {
-	case plan.Count == 0:
-		return false, wait{messages: true, timeout: plan.Wait}
-	case plan.Replay:
-		plan.Bytes = min(plan.Bytes, min(chunks, replayChunks)*chunkBytes)
-		s.limits.InTurn(r.vhost, ctx.Done(), nil, func() { more, w = r.read(ctx, plan) })
-		return more, w
+	if plan.Count == 0 {
+		return wait{messages: true, timeout: plan.Wait}, nil
 	}
-	plan.Bytes = chunkBytes // the reads of live readers have no limit in common
-	return r.read(ctx, plan)
+	// A proof is worth one read even if it is outdated on arrival, so that a slow leader stops no reader.
+	var proven uint64
+	if !r.client.admits(r.since, r.member) {
+		if err := r.client.prove(ctx); err != nil {
+			return wait{}, err
+		}
+		proven = end
+	}
+	if !plan.Replay { // the reads of live readers have no limit in common
+		plan.Bytes = chunkBytes
+		return r.read(ctx, plan, proven), nil
+	}
+	s.limits.InTurn(r.client.session.Vhost, ctx.Done(), nil, func() { w = r.read(ctx, plan, proven) })
+	return w, nil
 }
 
-func (r *Reader) read(ctx context.Context, plan replay.Plan) (more bool, w wait) {
-	env, scan := &r.streams.env, scans.Get().(*fsm.StreamScan)
+// read delivers the messages below the sequence proven, and others only if the client's proof covers them.
+func (r *Reader) read(ctx context.Context, plan replay.Plan, proven uint64) wait {
+	if !fairshare.Acquire(ctx, r.client.reading) {
+		return wait{}
+	}
+	defer func() { <-r.client.reading }()
+	chunks := r.sink.Capacity()
+	if chunks == 0 {
+		return wait{}
+	}
+	env, budget, scan := &r.streams.env, r.client.session.Budget, scans.Get().(*fsm.StreamScan)
 	defer scans.Put(scan)
 	defer scan.Reset()
-	err := env.Machine.ScanStream(r.stream, r.next, min(r.count, plan.Count), plan.Bytes, scan)
+	bytes := min(plan.Bytes, min(chunks, replayChunks)*chunkBytes)
+	if budget.ReserveFor(r.stream, bytes) {
+		defer budget.Release(bytes)
+	} else {
+		bytes = connio.MinBuffered
+	}
+	err := env.Machine.ScanStream(r.stream, r.next, min(r.count, plan.Count), bytes, scan)
 	if size := scan.Oversized; size > 0 {
-		if !r.budget.ReserveFor(r.stream, size) {
-			return false, wait{timeout: connio.ReserveRetry}
+		if !budget.ReserveFor(r.stream, size) {
+			return wait{timeout: connio.ReserveRetry}
 		}
-		defer r.budget.Release(size)
+		defer budget.Release(size)
 		err = env.Machine.ScanStream(r.stream, r.next, 1, size, scan)
 	}
 	if r.next < scan.First {
@@ -188,19 +218,25 @@ func (r *Reader) read(ctx context.Context, plan replay.Plan) (more bool, w wait)
 	}
 	if corrupt, ok := errors.AsType[*fsm.CorruptError](err); ok && env.Unrepairable(corrupt) {
 		r.next = slices.Min(corrupt.Sequences) + 1
-		return true, w
+		return wait{none: true}
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		r.sink.ReadFailed(err)
-		return false, wait{timeout: errorRetry}
-	case ctx.Err() != nil || env.SinceServed() > maxSilence: // the turn and the read can take long
-		return true, w
-	case len(scan.Messages) == 0: // retention has removed what was planned
-		return false, wait{messages: true, timeout: contactRetry}
+		return wait{timeout: errorRetry}
+	}
+	if len(scan.Messages) == 0 { // retention has removed what was planned
+		return wait{messages: true, timeout: contactRetry}
+	}
+	if !r.client.admits(r.since, r.member) {
+		n := sort.Search(len(scan.Messages), func(i int) bool { return scan.Messages[i].Sequence >= proven })
+		scan.Messages = scan.Messages[:n]
+	}
+	// A proof ends the context of a reader that it does not cover, so this check comes last.
+	if len(scan.Messages) == 0 || env.SinceServed() > maxSilence || ctx.Err() != nil {
+		return wait{none: true}
 	}
 	r.deliver(scan, plan)
-	return r.next < scan.Next, wait{messages: true}
+	return wait{none: r.next < scan.Next, messages: true}
 }
 
 func (r *Reader) deliver(scan *fsm.StreamScan, plan replay.Plan) {
@@ -219,7 +255,7 @@ func (r *Reader) deliver(scan *fsm.StreamScan, plan replay.Plan) {
 		bytes += len(scan.Messages[i].Properties) + len(scan.Messages[i].Body)
 	}
 	cost := int64(messageCost*len(scan.Messages) + bytes/bytesPerCost)
-	r.pace.Record(limits, r.vhost, plan, uint64(handled), cost, time.Since(r.streams.began))
+	r.pace.Record(limits, r.client.session.Vhost, plan, uint64(handled), cost, time.Since(r.streams.began))
 	if r.next >= scan.Next {
 		r.pace.Count(limits, false)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/frontend"
+	"github.com/warrenmq/warren/broker/internal/frontend/replica"
 	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
 )
@@ -26,6 +27,7 @@ type connection struct {
 	// These fields are constant after Open.
 	session   *frontend.Session
 	channel   *frontend.Channel
+	readers   *replica.Client
 	user      string
 	mechanism string
 	address   Address

@@ -75,7 +75,7 @@ func (s *subscription) serveTurn(ctx, turn context.Context) error {
 		start = s.start
 	}
 	info, err := n.query(ctx, s.stream.name, frontend.StreamQuery{Needs: needs(auth.Read), Start: start})
-	if r := refusalOf(err); r != nil && (r.code == frame.NoStream || r.code == frame.AccessRefused) || err == nil && info.Number != s.stream.number {
+	if (err == nil || refusalOf(err) != nil) && s.stream.isLost(info) {
 		n.dropSubscriptionLater(s)
 		return context.Canceled
 	} else if err != nil {

@@ -7,7 +7,9 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/frontend"
+	"github.com/warrenmq/warren/broker/internal/frontend/replica"
 	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
+	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
@@ -148,6 +150,11 @@ func (n *connection) open(r *frame.Request) (err error) {
 		return err
 	}
 	n.offsets.start(n.Conn, n.channel, n.offsetLacksStream)
+	n.readers = n.server.config.Streams.NewClient(replica.Session{ID: n.channel.SessionID(), Vhost: n.session.Vhost(),
+		Budget: connio.BudgetOf(n.Out), Check: n.checkSubscriptions})
+	if n.client.Heartbeat > 0 {
+		connio.AllowSlowReader(n.Out)
+	}
 	n.channel.EnableConfirms()
 	n.reader.Max = maxFrame
 	n.answer(r, frame.OK, func(f frame.Builder) frame.Builder {

@@ -35,6 +35,12 @@ type streamID struct {
 	number uint64
 }
 
+// isLost reports whether the leader's answer says that the stream is gone, or forbidden.
+func (s streamID) isLost(info frontend.StreamInfo) bool {
+	code := info.Outcome.Code
+	return code == fsm.NotFound || code == fsm.AccessRefused || code == fsm.OK && info.Number != s.number
+}
+
 func checkReference(name string) error {
 	if len(name) > fsm.MaxNameBytes {
 		return refuse(frame.PreconditionFailed, "a reference of %d bytes is longer than %d", len(name), fsm.MaxNameBytes)
@@ -104,7 +110,7 @@ func (n *connection) AccessChanged() {
 		}
 		infos, _ := n.channel.QueryStreams(n.Context(), q) // fails only with the connection
 		for i, info := range infos {
-			if code := info.Outcome.Code; code == fsm.NotFound || code == fsm.AccessRefused || code == fsm.OK && info.Number != list[i].stream.number {
+			if list[i].stream.isLost(info) {
 				n.drop(list[i].stream.name)
 			}
 		}

@@ -10,11 +10,11 @@ import (
 	"sync/atomic"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/format/streamarg"
 	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/broker/internal/frontend/replica"
 	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
-	"github.com/warrenmq/warren/broker/internal/limit/connio"
 )
 
 // Limits of the properties of a subscription, which it keeps in memory.
@@ -41,27 +41,22 @@ type subscription struct {
 
 // parseProperties sets the filter and the group, and returns the arguments of the leader's consumer.
 func (s *subscription) parseProperties(properties []frame.Property) (arguments []byte, err error) {
-	var others []frame.Property
 	size := 0
-	for _, p := range properties {
+	for i, p := range properties {
 		size += len(p.Key) + len(p.Value)
-		if strings.HasPrefix(p.Key, "filter.") {
+		switch isTrue := strings.EqualFold(p.Value, "true"); {
+		case strings.HasPrefix(p.Key, "filter."):
 			s.filter.Values = append(s.filter.Values, p.Value)
-			continue
-		}
-		others = append(others, p)
-		if p.Key == "match-unfiltered" {
-			s.filter.MatchUnfiltered = strings.EqualFold(p.Value, "true")
-		}
-		if p.Key == streamarg.SingleActiveProperty && strings.EqualFold(p.Value, "true") {
-			s.member, others[len(others)-1].Value = newMember(), "true"
-		}
-		if p.Key == streamarg.NameProperty && err == nil {
+		case p.Key == "match-unfiltered":
+			s.filter.MatchUnfiltered = isTrue
+		case p.Key == streamarg.SingleActiveProperty && isTrue:
+			s.member, properties[i].Value = newMember(), "true"
+		case p.Key == streamarg.NameProperty && err == nil:
 			err = checkReference(p.Value)
 		}
 	}
 	slices.Sort(s.filter.Values)
-	arguments = table(others)
+	arguments = table(properties) // with the filter values, so that the leader counts their memory
 	if group, _ := streamarg.GroupOf(arguments); s.member != nil && group == "" {
 		return nil, refuse(frame.PreconditionFailed, "a single active consumer needs a name")
 	}
@@ -80,17 +75,16 @@ func (n *connection) subscribe(ctx context.Context, r *frame.Request) error {
 	s := &subscription{connection: n, id: r.ID, tag: fmt.Sprintf("stream.subid-%d.%d", r.ID, n.subscribed),
 		stream: streamID{r.Name, info.Number}, start: r.Start, done: make(chan struct{})}
 	arguments, err := s.parseProperties(r.Properties)
-	streams := n.server.config.Streams
 	switch {
 	case n.subscriptions[r.ID] != nil:
 		return refuse(frame.SubscriptionExists, "the connection has a subscription with ID %d", r.ID)
 	case err != nil:
 		return err
-	case streams.IsBehind():
+	case n.server.config.Streams.IsBehind():
 		return refuse(frame.StreamUnavailable, "%v", replica.ErrBehind)
 	}
 	s.credit.Store(int64(r.Credit))
-	s.reader = streams.NewReader(n.session.Vhost(), info.Number, connio.BudgetOf(n.Out), s)
+	s.reader = n.readers.NewReader(info.Number, s.member != nil, s)
 	running, cancel := context.WithCancel(n.Context())
 	s.cancel = cancel
 	n.mu.Lock()
@@ -128,6 +122,25 @@ func (s *subscription) read(ctx context.Context, start uint64) error {
 		return refuse(frame.StreamUnavailable, "%v", err)
 	}
 	return nil
+}
+
+// checkSubscriptions is replica.Session.Check.
+func (n *connection) checkSubscriptions(ctx context.Context, changed bool) error {
+	var list []*subscription
+	if changed {
+		list = n.listSubscriptions()
+	}
+	q := frontend.StreamQuery{Needs: needs(auth.Read), Logged: changed}
+	for _, s := range list {
+		q.Names = append(q.Names, s.stream.name)
+	}
+	infos, err := n.channel.QueryStreams(ctx, q)
+	for i, info := range infos {
+		if list[i].stream.isLost(info) {
+			n.dropSubscriptionLater(list[i])
+		}
+	}
+	return err
 }
 
 // stop ends the deliveries. No chunk follows its return.

@@ -22,6 +22,10 @@ type StreamQuery struct {
 	Reference *string              // the name of a publisher and of a stored offset
 	Start     streamarg.OffsetSpec // to resolve
 	Key       *string              // selects partitions by their binding key
+
+	// Logged makes the answer reflect every entry that any node has applied. A follower can be ahead of
+	// the leader, which applies an entry only after its own fsync.
+	Logged bool
 }
 
 // StreamInfo answers QueryStreams for one name.

@@ -55,7 +55,7 @@ func (b *Budget) Reserved() int64 { return b.reserved.Load() }
 
 // excess returns the part of a connection's buffered bytes that counts towards reservations.
 func (b *Budget) excess(bytes int64) int64 {
-	return min(max(bytes-minBuffered, 0), b.limit/largeMessageShare)
+	return min(max(bytes-MinBuffered, 0), b.limit/largeMessageShare)
 }
 
 // Reserve reserves output space for a message of the given size and reports whether it succeeded.

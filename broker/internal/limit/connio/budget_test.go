@@ -18,7 +18,7 @@ func TestReserveAdmitsOneLargeMessagePerIntervalOverTheLimit(t *testing.T) {
 		for b.Reserve(size) {
 			reserved++
 		}
-		if !b.Reserve(minBuffered) {
+		if !b.Reserve(MinBuffered) {
 			t.Error("a small message was refused")
 		}
 		time.Sleep(forceInterval)

@@ -12,7 +12,7 @@ import (
 // Limits of an Outgoing, in bytes.
 const (
 	highWater      = 1 << 20  // deliveries to consumers pause above this
-	minBuffered    = 64 << 10 // deliveries pause above this while the shared budget is exhausted
+	MinBuffered    = 64 << 10 // deliveries pause above this while the shared budget is exhausted
 	accountingStep = 16 << 10 // granularity of updates to the shared budget
 	MaxBuffered    = 8 << 20  // gets and the connection's reader pause above this
 	maxSpareBuffer = 4 << 20  // larger buffers are never reused
@@ -44,11 +44,12 @@ type Outgoing struct {
 	buf        []byte
 	pending    []Pending // producers whose frames are appended to buf before the next write
 	spare      []byte
-	writing    int       // bytes in the write in progress
-	writeBegan time.Time // when the socket was given the current chunk; zero while the writer is idle
-	withheld   int       // see Withhold
-	charged    int       // bytes charged to budget
-	lastFilled time.Time // when a large buffer was last needed
+	writing    int         // bytes in the write in progress
+	writeBegan time.Time   // when the socket was given the current chunk; zero while the writer is idle
+	slowCheck  *time.Timer // nil unless AllowSlowReader was called
+	withheld   int         // see Withhold
+	charged    int         // bytes charged to budget
+	lastFilled time.Time   // when a large buffer was last needed
 	throttled  bool
 	closed     bool
 	written    chan struct{} // closed after the next write; nil without waiters
@@ -172,7 +173,7 @@ func (o *Outgoing) Writable() bool {
 	defer o.mu.Unlock()
 	waiting := o.waiting() + o.withheld
 	if o.closed || waiting >= highWater ||
-		waiting >= minBuffered && o.budget != nil && o.budget.bytes.Load() >= o.budget.limit {
+		waiting >= MinBuffered && o.budget != nil && o.budget.bytes.Load() >= o.budget.limit {
 		o.throttled = true
 		return false
 	}
@@ -199,7 +200,7 @@ func (o *Outgoing) Buffered() int {
 func (o *Outgoing) WaitForRoom(done <-chan struct{}) {
 	for {
 		o.mu.Lock()
-		full := !o.closed && (o.waiting() >= MaxBuffered || len(o.buf) >= 2*minBuffered && o.budget.isOverrunBy(o.owner))
+		full := !o.closed && (o.waiting() >= MaxBuffered || len(o.buf) >= 2*MinBuffered && o.budget.isOverrunBy(o.owner))
 		if !full {
 			o.mu.Unlock()
 			return

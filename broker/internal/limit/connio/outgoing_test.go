@@ -179,7 +179,7 @@ func TestSlowClientsShareMemory(t *testing.T) {
 				}
 			}()
 		}
-		if waiting > limit+clients*(minBuffered+frame) || smallest < minBuffered {
+		if waiting > limit+clients*(MinBuffered+frame) || smallest < MinBuffered {
 			t.Errorf("%d bytes are buffered for %d clients, and the smallest buffer has %d", waiting, clients, smallest)
 		}
 	})
@@ -194,7 +194,7 @@ func TestUnreadAnswersStopOnlyTheirVhostsReaders(t *testing.T) {
 			SetOwner(o, &Owner{Vhost: vhost})
 			go func() {
 				for ; t.Context().Err() == nil; o.WaitForRoom(t.Context().Done()) {
-					o.Append(func(b []byte) []byte { return append(b, make([]byte, minBuffered)...) })
+					o.Append(func(b []byte) []byte { return append(b, make([]byte, MinBuffered)...) })
 					time.Sleep(time.Millisecond)
 				}
 			}()

@@ -24,7 +24,7 @@ func (r *RemoteBuffer) Bytes() int64 { return r.bytes.Load() }
 // Add adds the bytes of one message, or removes bytes if n is negative.
 func (r *RemoteBuffer) Add(n int64) {
 	now := r.bytes.Add(n)
-	if before := now - n; r.Budget != nil && max(now, before) > minBuffered {
+	if before := now - n; r.Budget != nil && max(now, before) > MinBuffered {
 		r.Budget.charge(r.Owner, r.Budget.excess(now)-r.Budget.excess(before))
 	}
 	if n > LargeBody || r.hasLarge.Load() {
@@ -42,7 +42,7 @@ func (r *RemoteBuffer) trackLarge(added int64) {
 		r.large = append(r.large, added)
 		r.Budget.pool().AcquireFor(r.Owner, added)
 	}
-	if r.bytes.Load() <= minBuffered {
+	if r.bytes.Load() <= MinBuffered {
 		for _, size := range r.large {
 			r.Budget.pool().ReleaseFor(r.Owner, size)
 		}

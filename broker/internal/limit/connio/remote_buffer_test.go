@@ -7,7 +7,7 @@ func TestRemoteBufferChargesLikeOutgoing(t *testing.T) {
 	r := RemoteBuffer{Budget: NewBudget(limit)}
 	for _, step := range []struct{ add, reserved int64 }{
 		{-1 << 20, 0}, // credit
-		{1<<20 + minBuffered, 0},
+		{1<<20 + MinBuffered, 0},
 		{1000, 1000},
 		{limit, limit / largeMessageShare},
 		{-limit, 1000},

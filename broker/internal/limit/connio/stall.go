@@ -39,7 +39,7 @@ func (w *QoS0Watch) Delivered(size int, qos0 bool) {
 // written it. Report cannot tell that from a body in flight. Call it before the credit lets the
 // next delivery start.
 func (w *QoS0Watch) Credited(r *RemoteBuffer, credit int64) {
-	if r.hasLarge.Load() && r.Bytes()-credit <= minBuffered {
+	if r.hasLarge.Load() && r.Bytes()-credit <= MinBuffered {
 		w.size.Store(0)
 	}
 }

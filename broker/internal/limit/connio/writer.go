@@ -84,11 +84,7 @@ func (o *Outgoing) releaseBuffers() {
 // progress.
 func (o *Outgoing) write(b []byte) error {
 	for len(b) > 0 {
-		now := time.Now()
-		o.mu.Lock()
-		o.writeBegan, o.lastWrite = now, now
-		o.mu.Unlock()
-		_ = o.conn.SetWriteDeadline(now.Add(writeTimeout))
+		o.beginChunk()
 		n, err := o.conn.Write(b[:min(len(b), writeChunk)])
 		if err != nil {
 			return err
@@ -101,6 +97,9 @@ func (o *Outgoing) write(b []byte) error {
 func (o *Outgoing) finishWrite(b []byte, err error) {
 	o.mu.Lock()
 	o.writing, o.writeBegan = 0, time.Time{}
+	if o.slowCheck != nil {
+		o.slowCheck.Stop()
+	}
 	if o.shouldKeep(b) {
 		o.spare = b[:0]
 	}
