@@ -18,12 +18,12 @@ type stream struct {
 	cursors map[string]*cursor            // those used in this leadership; guarded by the dispatcher's mu
 
 	// The consumers that their own nodes serve. Guarded by the dispatcher's mu.
-	servers map[string]int             // their number on each node
-	groups  map[string][]*StreamReader // by name, in joining order
+	servers map[string]int          // their number on each node
+	groups  map[string]*memberGroup // by name
 }
 
 func newStream() *stream {
-	s := &stream{cursors: map[string]*cursor{}, servers: map[string]int{}, groups: map[string][]*StreamReader{}}
+	s := &stream{cursors: map[string]*cursor{}, servers: map[string]int{}, groups: map[string]*memberGroup{}}
 	s.grown.Store(new(make(chan struct{})))
 	return s
 }

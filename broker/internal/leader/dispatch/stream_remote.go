@@ -1,6 +1,7 @@
 package dispatch
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -19,6 +20,12 @@ type Remote struct {
 
 	displaced bool // an active member was told to stop
 	counted   bool // this dispatcher has counted the subscription
+}
+
+// memberGroup holds the remote consumers that have one group name.
+type memberGroup struct {
+	members []*StreamReader // in joining order
+	active  []*StreamReader // those with Remote.Active
 }
 
 // JoinRemote is JoinStream for a consumer that its own node serves.
@@ -77,6 +84,9 @@ func (r *StreamReader) ReleaseGroup() {
 	defer d.mu.Unlock()
 	if r.Group() != "" {
 		r.remote.Active, r.remote.displaced = false, false
+		if g := d.stream.groups[r.remote.Group]; g != nil {
+			g.active = withoutReader(g.active, r)
+		}
 		d.chooseMember(r.remote.Group)
 	}
 }
@@ -85,8 +95,14 @@ func (r *StreamReader) ReleaseGroup() {
 func (s *stream) addRemote(r *StreamReader) {
 	r.remoteJoined = true
 	s.servers[r.remote.Server]++
-	if name := r.remote.Group; name != "" {
-		s.groups[name] = append(s.groups[name], r)
+	name := r.remote.Group
+	if name == "" {
+		return
+	}
+	g := cmp.Or(s.groups[name], new(memberGroup))
+	s.groups[name], g.members = g, append(g.members, r)
+	if r.remote.Active {
+		g.active = append(g.active, r)
 	}
 }
 
@@ -99,29 +115,36 @@ func (s *stream) removeRemote(r *StreamReader) {
 	if s.servers[server] == 0 {
 		delete(s.servers, server)
 	}
-	s.groups[name] = slices.DeleteFunc(s.groups[name], func(x *StreamReader) bool { return x == r })
-	if len(s.groups[name]) == 0 {
-		delete(s.groups, name)
+	if g := s.groups[name]; g != nil {
+		if g.members, g.active = withoutReader(g.members, r), withoutReader(g.active, r); len(g.members) == 0 {
+			delete(s.groups, name)
+		}
 	}
+}
+
+func withoutReader(list []*StreamReader, r *StreamReader) []*StreamReader {
+	if i := slices.Index(list, r); i >= 0 {
+		return slices.Delete(list, i, i+1)
+	}
+	return list
 }
 
 // chooseMember activates the member whose turn it is, once no other may be reading. Taking the members
 // by partition spreads the streams of a super stream over them. The caller holds mu.
 func (d *Dispatcher) chooseMember(group string) {
-	members := d.stream.groups[group]
-	if len(members) == 0 || d.closed {
+	g := d.stream.groups[group]
+	if g == nil || d.closed {
 		return
 	}
-	chosen, free := members[int(members[0].remote.Partition)%len(members)], true
-	for _, r := range members {
-		if m := r.remote; m.Active && r != chosen && !m.displaced {
-			m.displaced = true
+	chosen := g.members[int(g.members[0].remote.Partition)%len(g.members)]
+	for _, r := range g.active {
+		if r != chosen && !r.remote.displaced {
+			r.remote.displaced = true
 			r.consumer.reportActivity(false)
 		}
-		free = free && !r.remote.Active
 	}
-	if free {
-		chosen.remote.Active = true
+	if len(g.active) == 0 {
+		chosen.remote.Active, g.active = true, append(g.active, chosen)
 		chosen.consumer.reportActivity(true)
 	}
 }
