@@ -28,6 +28,7 @@ var migrations = map[uint16]func(*state){
 	feature.StreamPolicies: (*state).migrateToStreamPolicies,
 	feature.ShovelTies:     (*state).tieStoredShovels,
 	feature.MQTTQueues:     (*state).addQoS0Queues,
+	feature.StreamSegments: (*state).resolveStreamRules,
 }
 
 // The levels that other packages depend on. Package [feature] documents each.
@@ -65,6 +66,7 @@ const (
 	LevelDefaultLogin     = feature.DefaultLogin
 	LevelLogouts          = feature.Logouts
 	LevelTokenSetters     = feature.TokenSetters
+	LevelStreamEntries    = feature.StreamEntries
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

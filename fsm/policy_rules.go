@@ -105,6 +105,9 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 		s.entry.limited = append(s.entry.limited, q.number)
 	}
 	if q.stream != nil {
+		if q.messages.KeepSegment(s.keptSegment(q)) && existed { // its next expiry may have changed
+			s.touch(q)
+		}
 		s.noteStreamSize(q)
 	}
 	if q.rules.Expires > 0 {

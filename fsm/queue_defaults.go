@@ -10,7 +10,7 @@ import (
 
 // RabbitMQDefaultsParameter is a global parameter. If it is true, nodes without settings of their own
 // make queues classic by default, and read a dot in an MQTT topic as a slash. It is part of the state
-// because stored policies, bindings and subscriptions depend on that.
+// because stored policies, bindings and subscriptions depend on that. Streams then keep a segment.
 const RabbitMQDefaultsParameter = "warren_rabbitmq_defaults"
 
 // HasRabbitMQDefaults reports whether RabbitMQDefaultsParameter is true.

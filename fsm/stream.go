@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
@@ -32,6 +33,21 @@ func (s *state) forgetStream(q *queue) {
 	s.charge(q.vhost, s.streamNames.DeleteStream(q.number), -1)
 	s.keepStreamEnd(q)
 	delete(s.streams, q.number)
+}
+
+// keptSegment returns the argument of msgstore.Queue.KeepSegment for a stream.
+func (s *state) keptSegment(q *queue) uint64 {
+	if value, _ := s.parameters.Get(0, "", RabbitMQDefaultsParameter); value != "true" || s.featureLevel < feature.StreamSegments {
+		return 0
+	}
+	return uint64(q.rules.SegmentBytes)
+}
+
+// resolveStreamRules follows a change of what keptSegment depends on.
+func (s *state) resolveStreamRules() {
+	for _, q := range sortedQueues(s.streams) {
+		s.setRules(q)
+	}
 }
 
 // notForStreams refuses a command that would remove messages from a stream.

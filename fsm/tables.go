@@ -60,6 +60,9 @@ func (s *state) initTables() {
 		return func(key parameters.Key) {
 			vhost, _ := s.vhostName(key.Vhost)
 			s.events.recordParameter(kind, vhost, key)
+			if key == (parameters.Key{Name: RabbitMQDefaultsParameter}) {
+				s.resolveStreamRules()
+			}
 		}
 	}
 	s.parameters = parameters.NewTable(parameters.Environment{

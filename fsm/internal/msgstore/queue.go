@@ -24,6 +24,7 @@ type Queue struct {
 	bytes      uint64        // total body size of the live messages
 	stored     uint64        // total record size of the messages, whether or not they are written yet
 	stream     bool          // see MarkStream
+	segment    uint64        // see KeepSegment
 	totalBytes *Sizes        // of all queues that share this counter, or nil; see TrackBytes
 	dying      dying         // messages awaiting dead-lettering
 	levels     []*level      // non-default priority levels that have messages, ascending by code

@@ -67,25 +67,53 @@ func (q *Queue) CountFitting(from uint64, count, bytes int) (n int) {
 	return n
 }
 
-// Exceeds reports whether TrimTo would remove a message.
-func (q *Queue) Exceeds(bytes uint64) bool { return q.stored > bytes && q.count > 1 }
+// extraRecordBytes is the most by which a message's record exceeds what RabbitMQ stores for it.
+const extraRecordBytes = 56
 
-// TrimTo removes up to limit of a stream's oldest messages, until StoredBytes is at most bytes, and
+// KeepSegment makes a stream's retention spare what RabbitMQ would, which removes only whole segments of
+// the given size: the size limit rises by that much, and the TTL leaves that much of the newest messages.
+// Sizes are then counted as in RabbitMQ. 0 turns this off. KeepSegment reports whether it changed anything.
+func (q *Queue) KeepSegment(bytes uint64) (changed bool) {
+	changed, q.segment = q.segment != bytes, bytes
+	return changed
+}
+
+// retentionBytes returns what retention counts for some messages, whose records have the given size.
+func (q *Queue) retentionBytes(stored, messages uint64) uint64 {
+	if q.segment == 0 {
+		return stored
+	}
+	return stored - extraRecordBytes*messages
+}
+
+// retentionBytesOf returns what retention counts for a live message.
+func (q *Queue) retentionBytesOf(sequence uint64) uint64 {
+	metadata, _ := q.MetadataSize(sequence)
+	return q.retentionBytes(uint64(metadata+q.BodySize(sequence)), 1)
+}
+
+// Exceeds reports whether TrimTo would remove a message.
+func (q *Queue) Exceeds(bytes uint64) bool {
+	return q.retentionBytes(q.stored, q.count) > bytes+q.segment && q.count > 1
+}
+
+// TrimTo removes up to limit of a stream's oldest messages, until it has at most the given bytes, and
 // returns their number. It keeps the newest message whatever its size.
 func (q *Queue) TrimTo(bytes, limit uint64) uint64 {
 	if !q.Exceeds(bytes) {
 		return 0
 	}
+	bytes += q.segment
 	var cache SlotCache
 	var upto uint64
-	stored, left := q.stored, min(limit, q.count-1)
+	stored, left := q.retentionBytes(q.stored, q.count), min(limit, q.count-1)
 	for _, c := range q.chunks {
 		if stored <= bytes || left == 0 {
 			break
 		}
 		slots := cache.slots(c)
 		for i := c.from(0); i >= 0 && stored > bytes && left > 0; i = c.after(i) {
-			stored, left, upto = stored-uint64(slots[i].length), left-1, c.first()+uint64(i)
+			stored, left, upto = stored-q.retentionBytes(uint64(slots[i].length), 1), left-1, c.first()+uint64(i)
 		}
 	}
 	first, _ := q.First()

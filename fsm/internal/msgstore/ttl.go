@@ -47,10 +47,17 @@ func (q *Queue) ttlRuns(yield func(Run) bool) {
 }
 
 // underTTL yields the sequence and the expiry under the queue's TTL of each live message in one of
-// the ttlRuns, unless the message is exempt.
+// the ttlRuns, unless the message is exempt or in the segment that a stream keeps.
 func (q *Queue) underTTL(r Run) iter.Seq2[uint64, int64] {
 	return func(yield func(uint64, int64) bool) {
+		left := q.retentionBytes(q.stored, q.count)
 		for sequence, ok := q.Next(r.From); ok && sequence <= r.To; sequence, ok = q.Next(sequence + 1) {
+			if q.segment > 0 { // a stream has one run
+				left -= q.retentionBytesOf(sequence)
+			}
+			if left < q.segment {
+				return
+			}
 			if q.isExempt(sequence) {
 				sequence = q.exempt.To
 			} else if where, i, _ := q.at(sequence); !yield(sequence, q.expiryByQueueTTL(q.chunks[where], i)) {

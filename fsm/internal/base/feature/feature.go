@@ -259,4 +259,10 @@ const (
 	// TokenSetters is the level from which a shovel is also tied to a stored user who has set it with
 	// the tag of a token.
 	TokenSetters = 29
+	// StreamEntries is the level from which a message of the stream protocol may exceed 1 MiB, and may
+	// have the filter value "".
+	StreamEntries = 29
+	// StreamSegments is the level from which streams keep a segment beyond their retention, if the cluster
+	// has RabbitMQ's defaults.
+	StreamSegments = 29
 )

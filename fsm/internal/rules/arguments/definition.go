@@ -111,7 +111,7 @@ func FederationKey(definition []byte) (key, value, problem string) {
 
 // Reasons why a policy key has no effect.
 const (
-	noSegments    = "Warren applies a stream's retention to each message, not to segments"
+	noSegments    = "retention keeps no segments, except in a cluster with RabbitMQ's defaults"
 	noBloomFilter = "Warren filters a stream's messages exactly"
 	noSharding    = "Warren does not shard queues; use an x-consistent-hash exchange"
 	noPlacement   = "Warren replicates every queue to all nodes"

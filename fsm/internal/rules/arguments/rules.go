@@ -11,6 +11,7 @@ type Rules struct {
 	Priorities
 	TTL               int64 // message TTL, or a stream's x-max-age, in ms; -1 if none
 	RetainBytes       int64 // only for a stream: its x-max-length-bytes; -1 if none
+	SegmentBytes      int64 // only for a stream: the size of RabbitMQ's segments, at least 1
 	Expires           int64 // ms without use after which the queue is deleted; -1 if never
 	DeliveryLimit     int64 // number of requeues that a message survives; -1 if unlimited
 	TakesDefaultLimit bool  // a quorum queue for which nothing sets DeliveryLimit, not even to -1

@@ -51,8 +51,9 @@ func checkMaxAge(f *table.Field, all []table.Field) string {
 	return anyText(f, all)
 }
 
-// RabbitMQ's bounds for two arguments that have no effect in Warren.
+// RabbitMQ's values for the sizes of segments and Bloom filters.
 const (
+	defaultSegmentBytes            = 500_000_000
 	maxSegmentBytes                = 3_000_000_000
 	minFilterBytes, maxFilterBytes = 16, 255
 )
@@ -84,6 +85,11 @@ func (s *Settings) streamRules() Rules {
 	if bytes < 0 {
 		bytes = s.Integer("x-max-length-bytes")
 	}
-	return Rules{TTL: age, RetainBytes: bytes, Expires: -1, DeliveryLimit: -1,
+	const key = "x-stream-max-segment-size-bytes"
+	segment := max((&Settings{Policy: s.Policy}).Integer(key), (&Settings{Arguments: s.Arguments}).Integer(key))
+	if segment < 0 {
+		segment = defaultSegmentBytes
+	}
+	return Rules{TTL: age, RetainBytes: bytes, SegmentBytes: min(max(segment, 1), maxSegmentBytes), Expires: -1, DeliveryLimit: -1,
 		Limits: Limits{Length: -1, Bytes: -1}}
 }
