@@ -123,13 +123,16 @@ func (s *Session) noStream(name string) error {
 
 // queryStreams answers link.QueryStreams.
 func (s *Session) queryStreams(ctx context.Context, q *link.StreamQuery) ([]link.StreamInfo, error) {
-	if q.Logged {
+	if q.Recheck {
 		if err := s.leadership.system.Barrier(ctx); err != nil {
 			return nil, err
 		}
 	}
 	if err := s.readBarrier(ctx); err != nil {
 		return nil, err
+	}
+	if q.Recheck && s.permit.UsesService() { // its answer at the start of a subscription stands
+		return nil, ctx.Err()
 	}
 	list := make([]link.StreamInfo, len(q.Names))
 	for i, name := range q.Names {
@@ -145,7 +148,8 @@ func (s *Session) queryStreams(ctx context.Context, q *link.StreamQuery) ([]link
 		}
 		lastID, offset := value(fsm.PublisherName), value(fsm.OffsetName)
 		if info, exists := s.machine.Stream(number); exists {
-			list[i] = link.StreamInfo{Number: number, First: info.First, Next: info.Next, Start: start, LastID: lastID, Offset: offset}
+			list[i] = link.StreamInfo{Number: number, First: info.First, Next: info.Next, Start: start, LastID: lastID, Offset: offset,
+				Ages: info.MaxAge >= 0}
 		} else {
 			list[i].Outcome = outcomeOf(cmp.Or(err, s.noStream(name)))
 		}

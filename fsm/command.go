@@ -290,6 +290,7 @@ const (
 	MaxEnqueued              = command.MaxEnqueued
 	MaxHashBytes             = command.MaxHashBytes
 	MaxInlineBody            = command.MaxInlineBody
+	MaxStreamBody            = command.MaxStreamBody
 	MaxMoved                 = command.MaxMoved
 	MaxNameBytes             = command.MaxNameBytes
 	MaxPermissions           = command.MaxPermissions

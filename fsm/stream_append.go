@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/tables/streamname"
@@ -8,13 +9,14 @@ import (
 )
 
 // AppendStreamEntry appends the start of an entry to AppendToStream.Entries. The caller then appends
-// each of its messages, after the size as a big-endian uint32.
+// each of its messages, after the size as a big-endian uint32. filter is nil for none, and needs
+// LevelStreamEntries if it is empty.
 func AppendStreamEntry(b []byte, id uint64, messages int, filter []byte) []byte {
 	return command.AppendStreamEntry(b, id, messages, filter)
 }
 
 // OpaqueFilter reports whether the properties are those of a message from AppendToStream, whose body is
-// whatever its publisher has sent. It also returns the filter value, which is empty if there is none.
+// whatever its publisher has sent. It also returns the filter value, which is nil if there is none.
 func OpaqueFilter(properties []byte) (filter []byte, opaque bool) {
 	return command.OpaqueFilter(properties)
 }
@@ -57,10 +59,14 @@ func (s *state) checkAppend(c *AppendToStream) (*queue, Result) {
 		}
 	}
 	var size msgstore.Sizes
+	maxBody := MaxStreamBody
+	if s.featureLevel < feature.StreamEntries {
+		maxBody = MaxInlineBody
+	}
 	m, count := command.NewStreamMessages(c.Entries), uint64(0)
 	for ; m.Next(); count++ {
-		if len(m.Body) > MaxInlineBody || len(m.Properties) > maxPropertyBytes {
-			return q, refuse(ContentTooLarge, "a message or its filter value is longer than %d bytes", MaxInlineBody)
+		if len(m.Body) > maxBody || len(m.Properties) > maxPropertyBytes {
+			return q, refuse(ContentTooLarge, "a message or its filter value is longer than %d bytes", maxBody)
 		}
 		if last.admits(&m) {
 			size.Count++

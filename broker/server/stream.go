@@ -20,11 +20,14 @@ type Stream struct {
 	Addr, TLSAddr string
 	// Advertise and TLSAdvertise are where clients are told to connect, such as to a load balancer.
 	Advertise, TLSAdvertise StreamAddress
+	// FrameMax is the frame size in bytes that clients are offered, and with that the size limit of a
+	// message. The default is 1 MiB, and the maximum 8 MiB.
+	FrameMax int
 }
 
 // StreamAddress is an address that stream clients connect to. An empty Host selects the address that a
-// client on loopback has dialled, and for other clients the node's own host. A zero Port selects the one
-// that the client has reached.
+// client on loopback has dialled, and for other clients the node's own host. The name that a TLS client
+// has sent replaces an IP address. A zero Port selects the one that the client has reached.
 type StreamAddress struct {
 	Host string
 	Port uint16
@@ -49,7 +52,7 @@ func (s *Server) newStream(c *Config) *stream.Server {
 	return stream.NewServer(stream.Config{
 		Frontend: c.frontendOptions(s.broker, s.holder, ClientDefaults{}, ""), Streams: s.streams,
 		FeatureLevel: s.machine.FeatureLevel, ClusterName: s.broker.ClusterName, Members: func() int { return len(s.node.Members()) },
-		Version: c.Cluster.Version, MaxMessage: c.AMQP.MaxMessage, MaxInFlight: c.Broker.MaxInFlight,
+		Version: c.Cluster.Version, FrameMax: c.Stream.FrameMax, MaxMessage: c.AMQP.MaxMessage, MaxInFlight: c.Broker.MaxInFlight,
 		Advertise: stream.Address(c.Stream.Advertise), AdvertiseTLS: stream.Address(c.Stream.TLSAdvertise), Host: host})
 }
 

@@ -56,6 +56,12 @@ var mqttMutants = []mutant{
 		"if !c.KeepWill {", "if false {"},
 }
 
+// frozenMutants must be detected by TestFrozenNodes.
+var frozenMutants = []mutant{
+	{"stream reader needs no proof", "broker/internal/frontend/replica/client.go",
+		"return p.number > since &&", "return true || p.number > since &&"},
+}
+
 // readMutants must be detected by TestRedeclarationsAreLinearizable.
 var readMutants = []mutant{
 	{"redeclaration skips the read barrier", "broker/topology.go",
@@ -128,7 +134,7 @@ var mutants = []mutant{
 
 // TestMutantsMatchSource fails when a source change has made a mutant inapplicable.
 func TestMutantsMatchSource(t *testing.T) {
-	for _, m := range slices.Concat(mutants, sessionMutants, mqttMutants, readMutants) {
+	for _, m := range slices.Concat(mutants, sessionMutants, mqttMutants, frozenMutants, readMutants) {
 		source, err := os.ReadFile(filepath.Join("../..", m.file))
 		if err != nil {
 			t.Fatal(err)
@@ -149,7 +155,7 @@ func TestMutants(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range slices.Concat(mutants, sessionMutants, mqttMutants, readMutants) {
+	for _, m := range slices.Concat(mutants, sessionMutants, mqttMutants, frozenMutants, readMutants) {
 		t.Run(m.name, func(t *testing.T) {
 			original := filepath.Join(root, m.file)
 			source, err := os.ReadFile(original)
@@ -182,6 +188,8 @@ func TestMutants(t *testing.T) {
 			test, mqtt := "^TestSeeds$", slices.Contains(mqttMutants, m)
 			if mqtt || slices.Contains(sessionMutants, m) {
 				test = "^TestFailovers$"
+			} else if slices.Contains(frozenMutants, m) {
+				test = "^TestFrozenNodes$"
 			} else if slices.Contains(readMutants, m) {
 				test = "^TestRedeclarationsAreLinearizable$"
 			} else if finds("-test.run", "^TestDirected$") {

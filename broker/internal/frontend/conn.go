@@ -238,6 +238,9 @@ func (c *Conn) Wait() {
 // Peer returns the client's address.
 func (c *Conn) Peer() string { return c.socket.RemoteAddr().String() }
 
+// TLS describes the connection's encryption. It returns nil if there is none.
+func (c *Conn) TLS() *netio.TLSInfo { return netio.TLSOf(c.socket.Conn) }
+
 // UsesTLS reports whether the client connected with TLS.
 func (c *Conn) UsesTLS() bool { return netio.TLSOf(c.socket.Conn) != nil }
 

@@ -37,24 +37,36 @@ func decodeAppendToStream(d *Decoder) Command {
 		Messages: d.Uint32(), Entries: d.Bin()}
 }
 
+// MaxStreamBody is the size limit of a message in AppendToStream, from feature.StreamEntries on.
+const MaxStreamBody = 8 << 20
+
 // opaqueFlags starts the properties of a message from AppendToStream, and the filter value follows. In
-// AMQP 0-9-1 it would announce a second flags word, which the other front ends refuse.
-const opaqueFlags = "\x00\x01"
+// AMQP 0-9-1 it would announce a second flags word, which the other front ends refuse. So would
+// emptyFilterFlags, which are the properties if the filter value is "".
+const opaqueFlags, emptyFilterFlags = "\x00\x01", "\x00\x03"
 
 // OpaqueFilter reports whether a message comes from AppendToStream, and returns its filter value. That
-// is empty if there is none.
+// is nil if there is none.
 func OpaqueFilter(properties []byte) (filter []byte, opaque bool) {
-	if len(properties) < len(opaqueFlags) || string(properties[:len(opaqueFlags)]) != opaqueFlags {
-		return nil, false
+	switch flags := properties[:min(len(properties), len(opaqueFlags))]; {
+	case string(properties) == opaqueFlags:
+		return nil, true
+	case string(flags) == opaqueFlags, string(properties) == emptyFilterFlags:
+		return properties[len(flags):], true
 	}
-	return properties[len(opaqueFlags):], true
+	return nil, false
 }
 
 // AppendStreamEntry appends the start of an entry to AppendToStream.Entries. The caller then appends
-// each of its messages, after the size as a big-endian uint32.
+// each of its messages, after the size as a big-endian uint32. filter is nil for none, and needs
+// feature.StreamEntries if it is empty.
 func AppendStreamEntry(b []byte, id uint64, messages int, filter []byte) []byte {
+	flags := opaqueFlags
+	if filter != nil && len(filter) == 0 {
+		flags = emptyFilterFlags
+	}
 	b = binary.AppendUvarint(binary.AppendUvarint(b, id), uint64(messages))
-	return append(append(binary.AppendUvarint(b, uint64(len(opaqueFlags)+len(filter))), opaqueFlags...), filter...)
+	return append(append(binary.AppendUvarint(b, uint64(len(flags)+len(filter))), flags...), filter...)
 }
 
 // StreamMessages reads AppendToStream.Entries, whose memory its fields share.

@@ -28,7 +28,7 @@ func Expand(m *fsm.Message, stream string) {
 	}
 	// A shovel would otherwise make a copy that a restart loses.
 	properties = properties.AppendWith(nil, amqp091.PropertyDeliveryMode, []byte{amqp091.Persistent})
-	if len(filter) > 0 {
+	if filter != nil {
 		properties = properties.AppendWithField(nil, appendLong(appendShort(nil, filterHeader), 'S', filter))
 	}
 	m.RoutingKey, m.Properties = stream, properties

@@ -183,7 +183,7 @@ func (f *Filter) matchesValue(properties amqp091.PropertyBytes) bool {
 	}
 	text, ok := fsm.OpaqueFilter(properties)
 	if ok {
-		ok = len(text) > 0
+		ok = text != nil
 	} else {
 		v, _ := properties.Headers().Lookup(filterHeader)
 		text, ok = textOf(v)

@@ -106,7 +106,7 @@ func entries(id uint64, bodies ...string) (list []streamtest.Entry) {
 	for i, body := range bodies {
 		e := streamtest.Entry{ID: id + uint64(i), Encoded: streamtest.Message(body)}
 		if filter, _, found := strings.Cut(body, ":"); found {
-			e.Filter = filter
+			e.Filter = &filter
 		}
 		if parts := strings.Split(body, "+"); len(parts) > 1 {
 			e.Encoded = streamtest.Batch(parts...)

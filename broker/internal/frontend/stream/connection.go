@@ -58,7 +58,7 @@ var (
 func newConnection(s *Server, c *frontend.Conn) *connection {
 	n := &connection{Conn: c, server: s, turn: make(chan struct{}, 1), reader: frame.NewReader(c, maxHandshakeFrame),
 		publishers: map[uint8]*publisher{}, subscriptions: map[uint8]*subscription{},
-		readStreams: map[string]uint64{}, frameMax: maxFrame}
+		readStreams: map[string]uint64{}, frameMax: s.config.FrameMax}
 	n.deliverVersion.Store(1)
 	c.BeforeRead = func() { c.ReportBuffered(n.reader.Incomplete()) }
 	c.AfterDrained = n.wakeSubscriptions

@@ -7,9 +7,11 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth/webservice"
 	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
+	"github.com/warrenmq/warren/broker/internal/test/nodetest"
 	"github.com/warrenmq/warren/broker/internal/test/streamtest"
 	"github.com/warrenmq/warren/broker/internal/test/webtest"
 	"github.com/warrenmq/warren/broker/server"
@@ -20,7 +22,8 @@ func TestBadFramesCloseTheConnection(t *testing.T) {
 	run(t, func(c *cluster, a *client) {
 		oneOfTwo := frame.Begin(nil, frame.Publish).Uint8(0).Count(2).Uint64(1).Uint32(1).Uint8('x').End()
 		for input, want := range map[string]string{
-			"\x00\x10\x00\x01": "code 14", "\x00\x00\x00\x00": "code 13", string(oneOfTwo): "code 13",
+			"\x00\x80\x00\x01": "code 14", "\x00\x10\x00\x01\x00\x0f": "code 14",
+			"\x00\x00\x00\x00": "code 13", string(oneOfTwo): "code 13",
 			string(frame.Begin(nil, 99).Uint32(1).End()):                            "code 13",
 			string(frame.Begin(nil, frame.Metadata).Uint32(1).Count(1 << 30).End()): "code 13",
 		} {
@@ -54,6 +57,25 @@ func TestLogins(t *testing.T) {
 		c.ok(a.Authenticate(webtest.Root, webtest.Password))
 		c.refused(a.Authenticate("u", webtest.Password), frame.CannotChangeUser)
 	})
+}
+
+func TestAnonymousClientActsAsGuest(t *testing.T) {
+	for want, configure := range map[error]func(*server.Config){
+		nil: func(s *server.Config) { s.Broker.LoopbackUsers = []string{} },
+		streamtest.Refusal(frame.AuthenticationFailure): func(s *server.Config) { s.Broker.LoopbackUsers = nil },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &cluster{T: t}
+			n := nodetest.Start(t, 1, nodetest.WithStream, configure)
+			a := streamtest.New(n.Dial(n.Leader().StreamAddr()), time.Minute)
+			defer a.Abort()
+			f, err := a.Call(frame.SaslHandshake, func(f frame.Builder) frame.Builder { return f })
+			c.ok(err)
+			equal(c, fmt.Sprint(f.Texts(1)), "[PLAIN ANONYMOUS]")
+			_, err = a.Call(frame.SaslAuthenticate, func(f frame.Builder) frame.Builder { return f.Text("ANONYMOUS").Count(0) })
+			equal(c, err, want)
+		})
+	}
 }
 
 func TestProtocolNeedsItsFeatureLevel(t *testing.T) {

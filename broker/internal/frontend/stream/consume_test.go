@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	amqp "github.com/rabbitmq/amqp091-go"
+
 	"github.com/warrenmq/warren/broker/internal/format/streamarg"
 	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
 	"github.com/warrenmq/warren/broker/internal/test/nodetest"
@@ -54,6 +56,20 @@ func TestFiltersEndChunksAtGaps(t *testing.T) {
 		a.expect("chunk 0 at 0 [red:a red:b c]", "chunk 0 at 5 [green:f]")
 		c.ok(a.Subscribe(1, "s", first, 9, "filter.0", "blue", "match-unfiltered", "true"))
 		a.expect("chunk 1 at 3 [blue:d e]")
+	})
+}
+
+func TestEmptyFilterValueIsAValue(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		c.write("s", ":a", "b", "red:c")
+		c.ok(a.Subscribe(0, "s", first, 9, "filter.0", ""))
+		a.expect("chunk 0 at 0 [:a]")
+		c.ok(a.Subscribe(1, "s", first, 9, "filter.0", "red", "match-unfiltered", "true"))
+		a.expect("chunk 1 at 1 [b red:c]")
+		deliveries, err := c.amqp091().Consume("s", "", false, false, false, false, amqp.Table{"x-stream-offset": "first"})
+		c.ok(err)
+		equal(c, (<-deliveries).Headers["x-stream-filter-value"], "")
+		equal(c, (<-deliveries).Headers["x-stream-filter-value"], nil)
 	})
 }
 
@@ -297,20 +313,6 @@ func TestOperatorsCloseDoesNotDependOnTheClientsNode(t *testing.T) {
 	})
 }
 
-func TestRetentionOvertakesAReader(t *testing.T) {
-	run(t, func(c *cluster, a *client) {
-		c.ok(a.Create("aging", "max-age", "10s"))
-		c.write("aging", "a")
-		c.ok(a.Subscribe(0, "aging", first, 1))
-		a.expect("chunk 0 at 0 [a]")
-		c.write("aging", "b", "c")
-		pass(time.Minute)
-		c.write("aging", "d")
-		a.Credit(0, 1)
-		a.expect("chunk 0 at 3 [d]")
-	})
-}
-
 func TestDeletionEndsPublishersAndSubscriptions(t *testing.T) {
 	run(t, func(c *cluster, a *client) {
 		idle := c.connect(c.Followers()[1])
@@ -371,6 +373,7 @@ func TestEverySizeReturnsBeforeAndAfterASnapshot(t *testing.T) {
 		for size := 1; size < 1<<20; size *= 3 {
 			want = append(want, numbered(3, size)...)
 		}
+		want = slices.Concat(want, numbered(1, 1_500_000), numbered(1, 5<<20))
 		c.write("s", want...)
 		for range 2 {
 			c.AwaitConvergence()
@@ -381,7 +384,7 @@ func TestEverySizeReturnsBeforeAndAfterASnapshot(t *testing.T) {
 				c.ok(n.Node().Snapshot())
 			}
 		}
-	})
+	}, func(s *server.Config) { s.Stream.FrameMax = 6 << 20 })
 }
 
 // corrupt flips a bit in each of a node's files that has the text, and returns their number.

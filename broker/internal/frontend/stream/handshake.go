@@ -15,14 +15,17 @@ import (
 )
 
 const (
-	maxFrame          = 1 << 20
+	defaultFrame = 1 << 20 // the size to offer, and the least to accept on an open connection
+	// maxPublishFrame exceeds what was offered, because some clients put a whole batch into one frame.
+	maxPublishFrame   = fsm.MaxStreamBody
 	maxHandshakeFrame = 64 << 10
 	offeredHeartbeat  = 60 // seconds
 	// compatibleVersion is reported as the server's, because clients enable features by it.
 	compatibleVersion = "4.2.0"
 
-	mechanismPlain    = "PLAIN"
-	mechanismExternal = "EXTERNAL"
+	mechanismPlain     = "PLAIN"
+	mechanismExternal  = "EXTERNAL"
+	mechanismAnonymous = "ANONYMOUS"
 )
 
 // handshake handles a frame before the connection is open.
@@ -39,7 +42,7 @@ func (n *connection) handshake(r *frame.Request) error {
 				frame.Property{Key: "cluster_name", Value: cluster})
 		})
 	case r.Key == frame.SaslHandshake:
-		mechanisms := []string{mechanismPlain}
+		mechanisms := []string{mechanismPlain, mechanismAnonymous}
 		if n.HasCertificateUser() {
 			mechanisms = append(mechanisms, mechanismExternal)
 		}
@@ -52,11 +55,11 @@ func (n *connection) handshake(r *frame.Request) error {
 		}
 		n.identity, n.user, n.mechanism, n.client.Mechanism = id, id.Name, r.Name, r.Name
 		n.Out.Append(func(b []byte) []byte {
-			return frame.Begin(b, frame.Tune).Uint32(maxFrame).Uint32(offeredHeartbeat).End()
+			return frame.Begin(b, frame.Tune).Uint32(uint32(n.frameMax)).Uint32(offeredHeartbeat).End()
 		})
 	case r.Key == frame.Tune && n.identity != nil:
 		if r.FrameMax != 0 {
-			n.frameMax = int(min(r.FrameMax, maxFrame))
+			n.frameMax = int(min(r.FrameMax, uint32(n.server.config.FrameMax)))
 		}
 		n.client.Heartbeat = time.Duration(min(r.Heartbeat, 1<<16)) * time.Second
 	case r.Key == frame.Open && n.identity != nil:
@@ -92,6 +95,8 @@ func (n *connection) login(r *frame.Request) (id *auth.Identity, secret string, 
 	switch parts := bytes.SplitN(r.Secret, []byte{0}, 4); {
 	case r.Name == mechanismExternal:
 		l.Method = auth.ByCertificate
+	case r.Name == mechanismAnonymous:
+		l = n.Defaults().Login(r.Name)
 	case r.Name != mechanismPlain:
 		return nil, "", frame.UnsupportedMechanism
 	case len(parts) != 3:
@@ -138,7 +143,7 @@ func (n *connection) open(r *frame.Request) (err error) {
 	}
 	n.client.FrameMax = uint32(n.frameMax)
 	client := n.Describe(n.client)
-	n.address = n.server.config.addressFor(client.Peer, client.Local, n.UsesTLS())
+	n.address = n.server.config.addressFor(client.Peer, client.Local, n.TLS())
 	if n.session, err = n.Open(n.identity, n.client, r.Name[:min(len(r.Name), fsm.MaxNameBytes+1)], n); err == nil {
 		n.channel, err = n.session.OpenChannel(1, channelHandler{})
 	}
@@ -156,7 +161,7 @@ func (n *connection) open(r *frame.Request) (err error) {
 		connio.AllowSlowReader(n.Out)
 	}
 	n.channel.EnableConfirms()
-	n.reader.Max = maxFrame
+	n.reader.Max, n.reader.MaxPublish = max(n.server.config.FrameMax, defaultFrame), maxPublishFrame
 	n.answer(r, frame.OK, func(f frame.Builder) frame.Builder {
 		return f.Properties(frame.Property{Key: "advertised_host", Value: n.address.Host},
 			frame.Property{Key: "advertised_port", Value: strconv.Itoa(int(n.address.Port))})

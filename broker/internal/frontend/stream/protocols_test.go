@@ -43,7 +43,7 @@ func (a *client) writeSamples() (bodies []string) {
 	a.c.ok(err)
 	bodies = []string{string(encoded), "plain"}
 	a.c.ok(a.DeclarePublisher(0, "p", "s"))
-	a.Publish(0, streamtest.Entry{ID: 1, Filter: "red", Encoded: streamtest.Message(bodies[0])},
+	a.Publish(0, streamtest.Entry{ID: 1, Filter: new("red"), Encoded: streamtest.Message(bodies[0])},
 		streamtest.Entry{ID: 2, Encoded: streamtest.Batch(bodies[1])})
 	a.expect("confirm 0 [1 2]")
 	return bodies

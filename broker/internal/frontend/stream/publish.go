@@ -2,6 +2,7 @@ package stream
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/frontend"
@@ -11,7 +12,7 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-// A command takes entries up to these limits, or one larger sub-batch.
+// A command takes entries up to these limits, or one larger entry.
 const (
 	maxBatchBytes    = fsm.MaxInlineBody
 	maxBatchMessages = 4096
@@ -51,50 +52,66 @@ func (n *connection) publish(r *frame.Request) {
 type batch struct {
 	connection *connection
 	publisher  *publisher
+	maxMessage int
 	ids        []uint64
 	command    fsm.AppendToStream
-	release    func() // frees the memory of a large sub-batch; may be nil
+	release    func() // see connection.reserve
+}
+
+// extent is the size of a command.
+type extent struct {
+	entries, messages int
+	encoded, stored   int // bytes; the latter has a filter value for each message
 }
 
 // measure returns the size of the next command, or the error of its first entry.
-func (n *connection) measure(entries frame.Entries) (count, messages, bytes int, err error) {
-	for e := new(frame.Entry); entries.Next(e); count++ {
-		size := entryOverhead + len(e.Filter) + e.Size
-		err := e.Check(int(n.server.config.MaxMessage))
-		if err == nil && e.Size > maxBatchBytes { // it becomes one log entry, as a transaction does
-			err = n.server.config.Frontend.Broker.CheckTransactionSize(uint64(e.Size))
+func (n *connection) measure(entries frame.Entries, maxMessage int) (x extent, err error) {
+	for e := new(frame.Entry); entries.Next(e); x.entries++ {
+		size := entryOverhead + e.StoredSize()
+		err := e.Check(maxMessage)
+		if err == nil && e.StoredSize() > maxBatchBytes { // it becomes one log entry, as a transaction does
+			err = n.server.config.Frontend.Broker.CheckTransactionSize(uint64(e.StoredSize()))
 		}
-		if count == 0 && err != nil {
-			return 0, 0, 0, err
+		if x.entries == 0 && err != nil {
+			return x, err
 		}
-		if err != nil || count > 0 && (bytes+size > maxBatchBytes || messages+e.Messages > maxBatchMessages) {
+		if err != nil || x.entries > 0 && (x.stored+size > maxBatchBytes || x.messages+e.Messages > maxBatchMessages) {
 			break
 		}
-		messages, bytes = messages+e.Messages, bytes+size
+		x.messages, x.encoded, x.stored = x.messages+e.Messages, x.encoded+entryOverhead+len(e.Filter)+e.Size, x.stored+size
 	}
-	return count, messages, bytes, nil
+	return x, nil
+}
+
+// maxMessage returns the size limit of a message.
+func (s *Server) maxMessage() int {
+	if s.config.FeatureLevel() < fsm.LevelStreamEntries {
+		return int(min(s.config.MaxMessage, fsm.MaxInlineBody))
+	}
+	return int(s.config.MaxMessage)
 }
 
 // appendBatch submits or refuses the next entries. An error ends the connection.
 func (n *connection) appendBatch(p *publisher, entries *frame.Entries) error {
 	var e frame.Entry
-	count, messages, bytes, refused := n.measure(*entries)
+	maxMessage := n.server.maxMessage()
+	size, refused := n.measure(*entries, maxMessage)
 	if refused != nil {
 		entries.Next(&e)
 		n.refuseEntry(p, e.ID, refused)
 		return nil
 	}
-	if err := n.channel.AdmitAppend(messages); err != nil {
+	if err := n.channel.AdmitAppend(size.messages); err != nil {
 		return err
 	}
-	b := &batch{connection: n, publisher: p, ids: make([]uint64, 0, count),
+	b := &batch{connection: n, publisher: p, maxMessage: maxMessage, ids: make([]uint64, 0, size.entries),
 		command: fsm.AppendToStream{Queue: p.stream.number, Publisher: p.name, Continues: p.continues, Previous: p.previous}}
 	var err error
-	if b.release, err = n.reserve(n.channel.Context(), bytes); err != nil {
+	if b.release, err = n.reserve(n.channel.Context(), size); err != nil {
 		return err
 	}
-	b.command.Entries = bodypool.Get(bytes)
-	for ; count > 0 && err == nil && !p.failed.Load(); count-- {
+	b.command.Entries = bodypool.Get(size.encoded)
+	for count := size.entries; count > 0 && err == nil && !p.failed.Load(); count-- {
 		entries.Next(&e)
 		err = b.add(&e)
 	}
@@ -116,7 +133,10 @@ func (b *batch) add(e *frame.Entry) error {
 		}
 		defer n.server.unpacking.Release(n.session.Vhost())
 	}
-	extended, err := e.AppendMessages(fsm.AppendStreamEntry(c.Entries, e.ID, e.Messages, e.Filter), int(n.server.config.MaxMessage))
+	if e.Filter != nil && len(e.Filter) == 0 && n.server.config.FeatureLevel() < fsm.LevelStreamEntries {
+		e.Filter = nil
+	}
+	extended, err := e.AppendMessages(fsm.AppendStreamEntry(c.Entries, e.ID, e.Messages, e.Filter), b.maxMessage)
 	if err != nil {
 		n.refuseEntry(p, e.ID, err)
 		return nil
@@ -126,13 +146,13 @@ func (b *batch) add(e *frame.Entry) error {
 	return nil
 }
 
-// reserve waits for the memory of a command. The holder bounds those that a frame could have carried.
-func (n *connection) reserve(ctx context.Context, bytes int) (release func(), err error) {
-	if bytes <= maxBatchBytes {
+// reserve waits for the memory of a command. The holder bounds the small ones by their encoded size.
+func (n *connection) reserve(ctx context.Context, size extent) (release func(), err error) {
+	if size.stored <= maxBatchBytes && size.stored == size.encoded {
 		return func() {}, nil
 	}
 	for waiter := n.server.lastWaiter.Add(1); ; {
-		if release, ok := n.server.large.TryLend(waiter, n.session.Vhost(), int64(bytes), nil); ok {
+		if release, ok := n.server.large.TryLend(waiter, n.session.Vhost(), int64(size.stored), nil); ok {
 			return release, nil
 		}
 		select {
@@ -193,7 +213,9 @@ func (n *connection) refuseEntries(p *publisher, entries frame.Entries, code fra
 		ids = append(ids, e.ID)
 	}
 	n.session.ReportDiscard(fsm.MessageRefused, "its publisher does not exist, or has been refused", "", p.stream.name)
-	n.sendErrors(p, ids, code)
+	for part := range slices.Chunk(ids, maxBatchMessages) {
+		n.sendErrors(p, part, code)
+	}
 }
 
 func (n *connection) confirm(p *publisher, ids []uint64) {

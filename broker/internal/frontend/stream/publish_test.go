@@ -124,3 +124,49 @@ func TestAlarmBlocksOnlyPublishes(t *testing.T) {
 		equal(c, describe(a.next()), "confirm 0 [1]")
 	})
 }
+
+func TestFilterValuesCountForEachMessageOfASubBatch(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		c.ok(a.DeclarePublisher(0, "", "s"))
+		publish := func(filter, messages int) {
+			a.Publish(0, streamtest.Entry{Filter: new(strings.Repeat("f", filter)), Encoded: streamtest.Batch(make([]string, messages)...)})
+		}
+		publish(60_000, 2000)
+		a.expect("error 0 [0] 17")
+		publish(frame.MaxFilter+1, 1)
+		a.expect("error 0 [0] 17")
+		publish(frame.MaxFilter, 10_000)
+		a.expect("error 0 [0] 17")
+		equal(c, c.Leader().Machine().Totals().Messages, 0)
+		publish(frame.MaxFilter, 2000)
+		a.expect("confirm 0 [0]")
+	})
+}
+
+// RabbitMQ's client for Go sends all messages of a batch in one frame.
+func TestPublishFrameMayExceedTheFrameSize(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		want := numbered(2000, 1000)
+		c.ok(a.DeclarePublisher(0, "", "s"))
+		a.Publish(0, entries(0, want...)...)
+		for confirmed := 0; confirmed < len(want); {
+			e := a.next()
+			equal(c, e.Key, frame.PublishConfirm)
+			confirmed += len(e.IDs)
+		}
+		a.Publish(0, entries(0, strings.Repeat("x", 1_500_000))...)
+		a.expect("error 0 [0] 17")
+		c.ok(a.Subscribe(0, "s", first, 1))
+		equal(c, slices.Equal(a.receive(len(want)), want), true)
+	})
+}
+
+// RabbitMQ's client for .NET leaves the count too low if an application's filter callback throws.
+func TestEntriesBeyondTheCountOfAPublishAreStored(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		c.ok(a.DeclarePublisher(0, "", "s"))
+		a.Write(frame.Begin(nil, frame.Publish).Uint8(0).Count(1).Uint64(1).Uint32(1).Uint8('a').Uint64(2).Uint32(1).Uint8('b').End())
+		a.expect("confirm 0 [1 2]")
+		c.expectStream(first, "chunk 0 at 0 [a b]")
+	})
+}

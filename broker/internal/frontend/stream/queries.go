@@ -93,7 +93,10 @@ func (n *connection) streamStats(ctx context.Context, r *frame.Request) error {
 	}
 	first, last := streamarg.Offset(info.First), streamarg.Offset(info.Next-1)
 	if info.First == info.Next {
-		first, last = 1<<64-1, 1<<64-1 // -1
+		first = 1<<64 - 1 // -1
+		if !info.Ages {   // so it has never had a message, whatever its next offset
+			last = first
+		}
 	}
 	n.answer(r, frame.OK, func(f frame.Builder) frame.Builder {
 		return f.Count(4).Text("first_chunk_id").Uint64(first).Text("last_chunk_id").Uint64(last).

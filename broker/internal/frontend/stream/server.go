@@ -13,6 +13,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/broker/internal/limit/fairshare"
+	"github.com/warrenmq/warren/broker/internal/socket/netio"
 	"github.com/warrenmq/warren/cluster/ratelog"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -29,7 +30,8 @@ type Config struct {
 	Members      func() int // nodes in the cluster
 	Version      string
 
-	MaxMessage  uint64 // bytes; 0 or more than fsm.MaxInlineBody selects that
+	FrameMax    int    // bytes to offer, up to fsm.MaxStreamBody; 0 selects 1 MiB
+	MaxMessage  uint64 // bytes; 0 for no limit but that of a frame
 	MaxInFlight int    // bytes of all unanswered publishes
 
 	// Advertise and AdvertiseTLS replace the host, the port or both of the address that clients are told
@@ -51,13 +53,14 @@ type Server struct {
 	warning, closes ratelog.Limiter
 
 	unpacking  fairshare.Turns // by vhost
-	large      *connio.Pool    // holds the sub-batches that unpack to more than a frame
+	large      *connio.Pool    // holds the commands that are large, or store more than they carry
 	lastWaiter atomic.Uint64   // of large
 }
 
 // NewServer returns a server, which the caller must close.
 func NewServer(c Config) *Server {
-	c.MaxMessage, c.Frontend.Protocol = min(cmp.Or(c.MaxMessage, fsm.MaxInlineBody), fsm.MaxInlineBody), protocols.Stream
+	c.FrameMax, c.Frontend.Protocol = min(cmp.Or(c.FrameMax, defaultFrame), fsm.MaxStreamBody), protocols.Stream
+	c.MaxMessage = min(cmp.Or(c.MaxMessage, fsm.MaxStreamBody), uint64(max(c.FrameMax, defaultFrame)))
 	c.Frontend.HandshakeTimeout = cmp.Or(c.Frontend.HandshakeTimeout, 10*time.Second)
 	s := &Server{config: c, warning: ratelog.Limiter{Burst: 10}, closes: ratelog.Limiter{Burst: 10},
 		unpacking: fairshare.Turns{PerKey: unpackersPerVhost},
@@ -67,15 +70,18 @@ func NewServer(c Config) *Server {
 }
 
 // addressFor returns the address at which a client finds every stream. Clients dial it again, until a
-// node answers Open with the same address.
-func (c *Config) addressFor(peer, local string, secure bool) Address {
-	a := c.Advertise
-	if secure {
-		a = c.AdvertiseTLS
-	}
+// node answers Open with the same address. secure is nil without TLS.
+func (c *Config) addressFor(peer, local string, secure *netio.TLSInfo) Address {
 	host, port, _ := net.SplitHostPort(local)
 	if from, _, _ := net.SplitHostPort(peer); !net.ParseIP(from).IsLoopback() {
 		host = cmp.Or(c.Host, host)
+	}
+	a := c.Advertise
+	if secure != nil {
+		a = c.AdvertiseTLS
+		if net.ParseIP(host) != nil { // few certificates have an IP address
+			host = cmp.Or(secure.ServerName, host)
+		}
 	}
 	number, _ := strconv.ParseUint(port, 10, 16)
 	return Address{cmp.Or(a.Host, host), cmp.Or(a.Port, uint16(number))}

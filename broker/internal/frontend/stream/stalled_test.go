@@ -106,7 +106,8 @@ func TestHeartbeatsKeepASlowConsumerWhileMemoryLasts(t *testing.T) {
 				stalled.Store(true)
 				b.Credit(0, 100)
 				for range 12 {
-					if pass(10 * time.Second); test.beats {
+					pass(10 * time.Second)
+					if test.beats {
 						b.Write(frame.Begin(nil, frame.Heartbeat).End())
 					}
 				}

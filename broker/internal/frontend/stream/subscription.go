@@ -130,7 +130,7 @@ func (n *connection) checkSubscriptions(ctx context.Context, changed bool) error
 	if changed {
 		list = n.listSubscriptions()
 	}
-	q := frontend.StreamQuery{Needs: needs(auth.Read), Logged: changed}
+	q := frontend.StreamQuery{Needs: needs(auth.Read), Recheck: changed}
 	for _, s := range list {
 		q.Names = append(q.Names, s.stream.name)
 	}

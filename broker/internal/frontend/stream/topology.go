@@ -2,9 +2,11 @@ package stream
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"golang.org/x/sync/errgroup"
 
@@ -31,8 +33,9 @@ func streamArguments(properties []frame.Property) (b []byte, err error) {
 		case "max-age", "queue-leader-locator":
 			b, err = amqp091.AppendField(b, "x-"+p.Key, p.Value)
 		case "max-length-bytes", "initial-cluster-size", "stream-max-segment-size-bytes", "stream-filter-size-bytes":
+			// Some clients say "no limit" with the largest unsigned number, which becomes the largest signed one.
 			number, invalid := strconv.ParseInt(strings.TrimSpace(p.Value), 10, 64)
-			if invalid != nil {
+			if invalid != nil && !errors.Is(invalid, strconv.ErrRange) {
 				return nil, refuse(frame.PreconditionFailed, "%s must be a whole number, not %.40q", p.Key, p.Value)
 			}
 			b, err = amqp091.AppendField(b, "x-"+p.Key, number)
@@ -42,6 +45,9 @@ func streamArguments(properties []frame.Property) (b []byte, err error) {
 }
 
 func checkName(name string) error {
+	if !utf8.ValidString(name) || strings.ContainsAny(name, "\r\n") { // definitions and other protocols could not refer to it
+		return refuse(frame.PreconditionFailed, "the name %.40q must be valid UTF-8 without line breaks", name)
+	}
 	if name == "" || len(name) > fsm.MaxNameBytes || strings.HasPrefix(name, "amq.") {
 		return refuse(frame.PreconditionFailed, `the name %.40q must have 1 to %d bytes, and must not start with "amq."`, name, fsm.MaxNameBytes)
 	}
@@ -115,8 +121,8 @@ func checkSuperStream(r *frame.Request) error {
 		if err := checkName(name); err != nil {
 			return err
 		}
-		if len(r.Keys[i]) > fsm.MaxNameBytes {
-			return refuse(frame.PreconditionFailed, "a binding key is longer than %d bytes", fsm.MaxNameBytes)
+		if len(r.Keys[i]) > fsm.MaxNameBytes || !utf8.ValidString(r.Keys[i]) {
+			return refuse(frame.PreconditionFailed, "a binding key must be valid UTF-8 of at most %d bytes", fsm.MaxNameBytes)
 		}
 	}
 	return checkName(r.Name)

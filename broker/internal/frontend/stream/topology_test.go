@@ -17,7 +17,12 @@ func TestCreateAndDelete(t *testing.T) {
 		c.refused(a.Create("s", "max-age", "1h"), frame.PreconditionFailed)
 		c.refused(a.Create("t", "max-age", "soon"), frame.PreconditionFailed)
 		c.refused(a.Create("t", "max-length-bytes", "many"), frame.PreconditionFailed)
-		c.refused(a.Create(""), frame.PreconditionFailed)
+		for _, name := range []string{"", "a\nb", "a\r", "\xff"} {
+			c.refused(a.Create(name), frame.PreconditionFailed)
+			c.refused(a.CreateSuperStream(name, "p"), frame.PreconditionFailed)
+			c.refused(a.CreateSuperStream("super", name), frame.PreconditionFailed)
+		}
+		c.ok(a.Create("unlimited", "max-length-bytes", "18446744073709551615"))
 		c.ok(a.Create("t", "max-length-bytes", "1000", "unknown", "ignored"))
 		c.api().Must("PUT", "/api/queues/%2F/t", `{"durable":true,"arguments":{"x-queue-type":"stream","x-max-length-bytes":1000}}`)
 
@@ -62,6 +67,32 @@ func TestSuperStreams(t *testing.T) {
 		equal(c, c.Leader().Machine().Totals().Queues, 2)
 		c.refused(a.named(frame.Partitions, "super"), frame.NoStream)
 	})
+}
+
+// Terraform writes every argument as text.
+func TestSuperStreamsOfOtherTools(t *testing.T) {
+	for kind, order := range map[string]string{"direct": `"%d"`, "topic": `%d.0`, "fanout": `%d`} {
+		t.Run(kind, func(t *testing.T) {
+			run(t, func(c *cluster, a *client) {
+				c.api().Must("PUT", "/api/exchanges/%2F/super", `{"type":"`+kind+`","durable":true,"arguments":{"x-super-stream":"true"}}`)
+				var names []string
+				for i := range 12 {
+					names = append(names, fmt.Sprint("p", i))
+					c.ok(a.Create(names[i]))
+					c.api().Must("POST", "/api/bindings/%2F/e/super/q/"+names[i],
+						fmt.Sprintf(`{"routing_key":"%d.*","arguments":{"x-stream-partition-order":`+order+`}}`, i, i-1))
+				}
+				f, err := a.Named(frame.Partitions, "super")
+				c.ok(err)
+				equal(c, fmt.Sprint(f.Texts(1)), fmt.Sprint(names))
+				f, err = a.Call(frame.Route, func(f frame.Builder) frame.Builder { return f.Text("10.eu").Text("super") })
+				c.ok(err)
+				equal(c, fmt.Sprint(f.Texts(1)), fmt.Sprint(map[string][]string{"topic": {"p10"}, "fanout": names}[kind]))
+				c.ok(a.named(frame.DeleteSuperStream, "super"))
+				equal(c, c.Leader().Machine().Totals().Queues, 1)
+			})
+		})
+	}
 }
 
 func TestRefusedSuperStreamCreatesNothing(t *testing.T) {

@@ -23,9 +23,9 @@ type StreamQuery struct {
 	Start     streamarg.OffsetSpec // to resolve
 	Key       *string              // selects partitions by their binding key
 
-	// Logged makes the answer reflect every entry that any node has applied. A follower can be ahead of
-	// the leader, which applies an entry only after its own fsync.
-	Logged bool
+	// Recheck marks a query for running subscriptions. Its answer also reflects every entry that any node has
+	// applied, which a follower can do before the leader. It is empty if no permission can have changed.
+	Recheck bool
 }
 
 // StreamInfo answers QueryStreams for one name.
@@ -36,6 +36,7 @@ type StreamInfo struct {
 	Number             uint64
 	First, Next, Start uint64  // sequences
 	LastID, Offset     *uint64 // of StreamQuery.Reference; nil if there is none
+	Ages               bool    // it has a max-age, the only limit that removes its last message
 }
 
 // StoredOffset is an offset for StoreOffsets.

@@ -115,7 +115,7 @@ func (t *TLS) handshake(socket net.Conn, ahead *lookahead, closed *atomic.Bool, 
 
 func (t *TLS) describe(state tls.ConnectionState) netio.TLSInfo {
 	info := netio.TLSInfo{Version: tls.VersionName(state.Version),
-		Cipher: tls.CipherSuiteName(state.CipherSuite)}
+		Cipher: tls.CipherSuiteName(state.CipherSuite), ServerName: state.ServerName}
 	if len(state.VerifiedChains) > 0 {
 		user := t.user(state.VerifiedChains[0][0])
 		for _, name := range []string{user.Former, user.Name} {

@@ -30,6 +30,7 @@ func TestPortDetectsTLS(t *testing.T) {
 	} {
 		client, server := f.connectTLS(config)
 		want.Cipher = tls.CipherSuiteName(client.ConnectionState().CipherSuite)
+		want.ServerName = client.ConnectionState().ServerName
 		got := netio.TLSOf(server)
 		if c := got.Certificate; config != old {
 			if !strings.HasPrefix(c.Subject, "CN=a") || len(c.Subject) > netio.MaxTLSUser || c.Issuer != "CN=ca" ||

@@ -12,6 +12,8 @@ const MaxTLSUser = 255
 type TLSInfo struct {
 	Version string // such as "TLS 1.3"
 	Cipher  string
+	// ServerName is the host name that the client has sent, or "". Relays do not pass it on.
+	ServerName string
 	// User is the login name in the client's certificate. It is "" unless the client presented a
 	// certificate and the node verified it.
 	User string

@@ -123,8 +123,8 @@ func (c *Conn) AnswerUpdate(e Event, start streamarg.OffsetSpec) {
 // Entry is an entry of a Publish.
 type Entry struct {
 	ID      uint64
-	Filter  string
-	Encoded []byte // from Message or Batch
+	Filter  *string // nil for none
+	Encoded []byte  // from Message or Batch
 }
 
 // Message encodes a single message.
@@ -152,8 +152,12 @@ func (c *Conn) Publish(publisher uint8, entries ...Entry) {
 	b := frame.Begin(nil, frame.Publish).Uint8(publisher).Count(len(entries)).End()
 	b[7] = 2
 	for _, e := range entries {
-		b = binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint64(b, e.ID), uint16(len(e.Filter)))
-		b = append(append(b, e.Filter...), e.Encoded...)
+		if b = binary.BigEndian.AppendUint64(b, e.ID); e.Filter == nil {
+			b = binary.BigEndian.AppendUint16(b, 1<<16-1)
+		} else {
+			b = append(binary.BigEndian.AppendUint16(b, uint16(len(*e.Filter))), *e.Filter...)
+		}
+		b = append(b, e.Encoded...)
 	}
 	binary.BigEndian.PutUint32(b, uint32(len(b)-4))
 	c.Write(b)

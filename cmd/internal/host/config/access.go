@@ -22,7 +22,7 @@ type Access struct {
 	RevokedShovels      string `env:"WARREN_REVOKED_SHOVELS" values:"stop,warn" default:"stop" group:"Clients" help:"What happens to a shovel or a federation link when the stored user who set it is deleted or loses the access that it needs: stop (its messages wait in the source) or warn (it keeps running and is reported). The leader's setting applies."`
 	NoLinks             bool   `env:"WARREN_NO_LINKS" group:"Clients" help:"Run no shovels or federation links on this node. Use it for a temporary copy of a data directory, which must not take messages from other brokers."`
 
-	RefuseLogins []string `env:"WARREN_REFUSE_LOGINS" sep:"," placeholder:"KIND" group:"Clients" help:"Comma-separated kinds of login to refuse. password (including tokens) and certificate apply to AMQP, the stream protocol and the native protocol, and anonymous to AMQP 1.0's mechanism ANONYMOUS. For MQTT, use mqtt-password, mqtt-certificate and mqtt-anonymous, and for STOMP the same with the prefix stomp-. guest-password is the password guest over HTTP and the native protocol. Use the same value on every node."`
+	RefuseLogins []string `env:"WARREN_REFUSE_LOGINS" sep:"," placeholder:"KIND" group:"Clients" help:"Comma-separated kinds of login to refuse. password (including tokens) and certificate apply to AMQP, the stream protocol and the native protocol, and anonymous to the mechanism ANONYMOUS of AMQP 1.0 and the stream protocol. For MQTT, use mqtt-password, mqtt-certificate and mqtt-anonymous, and for STOMP the same with the prefix stomp-. guest-password is the password guest over HTTP and the native protocol. Use the same value on every node."`
 
 	filePassword string // the content of DefaultPasswordFile, once checked
 }

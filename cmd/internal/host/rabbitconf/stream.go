@@ -15,11 +15,12 @@ const streamPluginKeys = "stream.listeners.* stream.advertised_*"
 func streamRules() []rule {
 	return []rule{
 		{"stream.listeners.tcp stream.listeners.tcp.* stream.listeners.ssl stream.listeners.ssl.*", "`--stream-addr`, `--streams-addr`, `--listen`", nil},
-		{"stream.advertised_host stream.advertised_port", "`--advertise-stream`", nil},
+		{"stream.advertised_host stream.advertised_port", "`--advertise-stream`; with `rabbitmq-server`, the host defaults to that of the node's name", nil},
 		{"stream.advertised_tls_host stream.advertised_tls_port", "`--advertise-streams`; the host defaults to `stream.advertised_host`", nil},
 		optional(proxyRule("stream.proxy_protocol")),
 		ignored("stream.heartbeat", "stream clients are offered 60 s, and may choose another interval"),
-		ignored("stream.frame_max stream.initial_frame_max", "a frame of the stream protocol may have 1 MiB, and 64 KiB during the handshake"),
+		bounded("stream.frame_max", "stream-frame-max", 4<<10, 8<<20, ""),
+		ignored("stream.initial_frame_max", "a frame of the stream protocol may have 64 KiB during the handshake"),
 		ignored("stream.max_super_stream_partitions", "a super stream may have 1,000 partitions"),
 		ignored("stream.max_uncompressed_sub_entry_batch_size", "a sub-batch may have 8 MiB when it is unpacked"),
 		ignored("stream.ssl_cert_login", "stream clients can log in with a certificate if auth_mechanisms has EXTERNAL"),
@@ -40,6 +41,9 @@ func (t *translator) streamListeners() {
 		listen("streams", "ssl_options.", "stream.listeners.ssl")
 	}
 	host := t.advertisedHost("stream.advertised_host")
+	if host.value == "" && t.target == RabbitMQServer && t.site.env["WARREN_ADVERTISE"] == "" {
+		host = entry{where: "RABBITMQ_NODENAME", value: NodeName(t.site.NodeName()).Host()}
+	}
 	t.advertise("advertise-stream", host, t.advertisedPort("stream.advertised_port"))
 	t.advertise("advertise-streams", cmp.Or(t.advertisedHost("stream.advertised_tls_host"), host), t.advertisedPort("stream.advertised_tls_port"))
 }

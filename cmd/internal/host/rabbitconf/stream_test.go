@@ -9,11 +9,12 @@ func TestStreamPlugin(t *testing.T) {
 	const secure = "stream.listeners.ssl.1 = 5551\nssl_options.certfile = c\n"
 	for text, want := range map[string]string{
 		"":                                      "stream=:5552",
+		"stream.heartbeat = 60":                 "advertise-streams=" + shortHostName() + "\n",
 		"stream.listeners.tcp.1 = 127.0.0.1:99": "stream=127.0.0.1:99",
 		secure:                                  "stream=:5552,streams=:5551",
 		"stream.advertised_host = lb":           "advertise-stream=lb\n",
 		"stream.advertised_host = ::1":          "advertise-streams=::1\n",
-		"stream.advertised_port = 99":           "advertise-stream=:99\n",
+		"stream.advertised_port = 99":           "advertise-stream=" + shortHostName() + ":99\n",
 		"stream.advertised_tls_host = safe":     "advertise-streams=safe\n",
 		"stream.advertised_host = ::1\nstream.advertised_port = 99":    "advertise-stream=[::1]:99\n",
 		"stream.advertised_host = lb\nstream.advertised_tls_port = 99": "advertise-streams=lb:99\n",
@@ -25,7 +26,7 @@ func TestStreamPlugin(t *testing.T) {
 		"stream.listeners.ssl.1 = 5551":         "needs ssl_options.certfile; the node runs without this setting",
 		"stream.proxy_protocol = true":          "WARREN_PROXY_PROTOCOL_FROM",
 		"stream.heartbeat = 10":                 "ignored: stream clients are offered 60 s",
-		"stream.frame_max = 2097152":            "ignored: a frame of the stream protocol",
+		"stream.frame_max = 2097152":            "stream-frame-max=2097152",
 		"stream.max_connections = 5":            "ignored: the port accepts more connections",
 		"stream.replication.port_range.min = 1": "ignored: Warren stores and replicates streams",
 	} {
@@ -50,7 +51,7 @@ func TestWhatOpensTheStreamPort(t *testing.T) {
 	} {
 		got := c.files.translate(t, c.target)
 		expect(t, name, got, c.want)
-		if c.want == "" && strings.Contains(got, ":5552") || strings.Contains(got, "advertise-stream") {
+		if c.want == "" && strings.Contains(got, ":5552") || c.target == WarrenServe && strings.Contains(got, "advertise-stream") {
 			t.Errorf("%s: the port is open or advertised:\n%s", name, got)
 		}
 	}

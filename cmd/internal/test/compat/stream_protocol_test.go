@@ -2,6 +2,7 @@ package compat
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/warrenmq/warren/fsm"
@@ -28,6 +29,7 @@ func writeStreamProtocol(t *testing.T, w *writer, v variant) {
 		for range 2 {
 			b.Append(&fsm.AppendToStream{Queue: queue, Publisher: "p", Messages: 2, Entries: entries})
 		}
+		b.Append(&fsm.AppendToStream{Queue: queue, Messages: 1, Entries: append(fsm.AppendStreamEntry(nil, 0, 1, []byte{}), "\x00\x00\x00\x01c"...)})
 		b.Append(fsm.StoreOffset{Queue: queue, Name: "kept", Offset: 1 << 63})
 		b.Append(fsm.StoreOffset{Queue: queue, Name: "deleted"})
 		b.Append(fsm.DeleteStreamName{Queue: queue, Kind: fsm.OffsetName, Name: "deleted"})
@@ -46,13 +48,18 @@ func checkStreamProtocol(t *testing.T, n *node, level uint16) {
 	check(t, m.ScanStream(q.Number, 1, 10, 1000, &scan))
 	var got string
 	for _, message := range scan.Messages {
-		filter, _ := fsm.OpaqueFilter(message.Properties)
-		got += fmt.Sprintf("%s:%s ", filter, message.Body)
+		if filter, _ := fsm.OpaqueFilter(message.Properties); filter != nil {
+			got += fmt.Sprintf("%s:%s ", filter, message.Body)
+		}
 	}
 	for _, name := range append(m.StreamNames(q.Number, fsm.PublisherName), m.StreamNames(q.Number, fsm.OffsetName)...) {
 		got += fmt.Sprintf("%s=%x ", name.Name, name.Value)
 	}
-	if want := "red:a red:b p=7 kept=8000000000000000 "; got != want {
+	want := "red:a red:b :c p=7 kept=8000000000000000 "
+	if level < fsm.LevelStreamEntries {
+		want = strings.Replace(want, ":c ", "", 1)
+	}
+	if got != want {
 		t.Errorf("the stream has %q, want %q", got, want)
 	}
 }

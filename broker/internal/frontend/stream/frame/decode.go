@@ -144,7 +144,7 @@ func (f *fields) uint16() uint16 { return be.Uint16(f.number(2)) }
 func (f *fields) uint32() uint32 { return be.Uint32(f.number(4)) }
 func (f *fields) uint64() uint64 { return be.Uint64(f.number(8)) }
 
-// text returns a string's bytes, which are empty for null.
+// text returns a string's bytes, which are nil only for null.
 func (f *fields) text() []byte {
 	if size := f.uint16(); size != 1<<16-1 {
 		return f.take(uint64(size))

@@ -9,7 +9,7 @@ type Entries struct {
 // Entry is a message or a sub-batch. Its slices share the frame's memory.
 type Entry struct {
 	ID     uint64
-	Filter []byte // empty for none
+	Filter []byte // nil for none
 	// Messages and Size are what a sub-batch declares. Size counts four bytes before each message.
 	Messages, Size int
 	IsBatch        bool
@@ -18,15 +18,15 @@ type Entry struct {
 	stored []byte // a single message includes its size
 }
 
+// StoredSize is Size plus the filter value, which is stored with each message.
+func (e *Entry) StoredSize() int { return e.Size + e.Messages*len(e.Filter) }
+
 func (f *fields) entries(version uint16) Entries {
 	count := f.uint32()
 	all := Entries{f.b, version == 2}
-	var e Entry
-	for ; count > 0 && !f.failed; count-- {
-		f.entry(all.hasFilter, &e)
-	}
-	if len(f.b) > 0 { // further messages would get neither a confirm nor an error
-		f.fail()
+	// Entries beyond the count are valid, as in RabbitMQ, whose client for .NET can send them.
+	for e := new(Entry); (count > 0 || len(f.b) > 0) && !f.failed; count -= min(count, 1) {
+		f.entry(all.hasFilter, e)
 	}
 	return all
 }

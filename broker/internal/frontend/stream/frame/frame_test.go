@@ -89,6 +89,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(Begin(nil, SaslAuthenticate).Uint32(1).Text("PLAIN").Uint32(600).Text(string(make([]byte, 598))).End())
 	f.Fuzz(func(t *testing.T, input []byte) {
 		whole, trickled := NewReader(bytes.NewReader(input), 1<<16), NewReader(iotest.OneByteReader(bytes.NewReader(input)), 1<<16)
+		whole.MaxPublish, trickled.MaxPublish = 1<<17, 1<<17
 		for {
 			b, err := whole.Next()
 			if same, other := trickled.Next(); !bytes.Equal(b, same) || (err == nil) != (other == nil) {
@@ -111,7 +112,7 @@ func FuzzDecode(f *testing.F) {
 			for e := new(Entry); r.Entries.Next(e); {
 				count++
 			}
-			if r.Key == Publish && count != be.Uint32(b[5:]) {
+			if r.Key == Publish && count < be.Uint32(b[5:]) {
 				t.Fatalf("got %d entries from %x", count, b)
 			}
 		}

@@ -14,7 +14,8 @@ const (
 
 // Reader splits its input into frames.
 type Reader struct {
-	Max int // size of a frame
+	Max        int // size of a frame
+	MaxPublish int // size of a Publish, if that is more
 
 	source     io.Reader
 	small      [idleBytes]byte
@@ -36,8 +37,17 @@ func (r *Reader) Next() ([]byte, error) {
 		return nil, err
 	}
 	size := be.Uint32(r.buffer[r.start:])
-	if uint64(size) > uint64(r.Max) {
-		return nil, fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrTooLarge, size, r.Max)
+	limit := max(r.Max, r.MaxPublish)
+	if uint64(size) > uint64(r.Max) && uint64(size) <= uint64(limit) {
+		if err := r.fill(6); err != nil {
+			return nil, err
+		}
+		if Key(be.Uint16(r.buffer[r.start+4:])) != Publish {
+			limit = r.Max
+		}
+	}
+	if uint64(size) > uint64(limit) {
+		return nil, fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrTooLarge, size, limit)
 	}
 	if err := r.fill(4 + int(size)); err != nil {
 		return nil, err
@@ -62,7 +72,7 @@ func (r *Reader) Release() {
 func (r *Reader) fill(n int) error {
 	for r.end-r.start < n {
 		have := r.end - r.start
-		switch size := min(max(bufferBytes, 2*have), 4+r.Max); {
+		switch size := min(max(bufferBytes, 2*have), max(4+r.Max, n)); {
 		case have == len(r.buffer), r.end == idleBytes && len(r.buffer) == idleBytes, len(r.buffer) > 2*size:
 			r.replace(bodypool.Get(size)[:size])
 		case r.start > 0:

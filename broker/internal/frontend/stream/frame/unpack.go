@@ -14,8 +14,11 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// MaxUnpacked is the size limit of a sub-batch's messages, with four bytes for each.
+// MaxUnpacked is the size limit of a sub-batch's messages, with four bytes and the filter value for each.
 const MaxUnpacked = 8 << 20
+
+// MaxFilter is the size limit of a filter value.
+const MaxFilter = 1024
 
 type codec uint8
 
@@ -29,15 +32,17 @@ const (
 
 var codecNames = [...]string{"no compression", "gzip", "Snappy", "LZ4", "zstd"}
 
-// Check returns an error if the header of a sub-batch is invalid, or a single message exceeds maxMessage.
+// Check returns an error if the header of an entry is invalid, or a single message exceeds maxMessage.
 func (e *Entry) Check(maxMessage int) error {
 	switch {
 	case !e.IsBatch && e.Size-4 > maxMessage:
 		return errMessageSize(e.Size-4, maxMessage)
+	case len(e.Filter) > MaxFilter:
+		return fmt.Errorf("a filter value of %d bytes exceeds the limit of %d", len(e.Filter), MaxFilter)
 	case e.codec > zstdCodec:
 		return fmt.Errorf("a sub-batch has the unknown compression %d", e.codec)
-	case e.Size > MaxUnpacked:
-		return fmt.Errorf("a sub-batch exceeds %d bytes unpacked", MaxUnpacked)
+	case e.IsBatch && e.StoredSize() > MaxUnpacked:
+		return fmt.Errorf("a sub-batch exceeds %d bytes unpacked, with its filter value for each message", MaxUnpacked)
 	case e.Messages == 0 || 4*e.Messages > e.Size:
 		return fmt.Errorf("a sub-batch declares %d messages in %d bytes", e.Messages, e.Size)
 	}
