@@ -60,6 +60,8 @@ var mqttMutants = []mutant{
 var frozenMutants = []mutant{
 	{"stream reader needs no proof", "broker/internal/frontend/replica/client.go",
 		"return p.number > since &&", "return true || p.number > since &&"},
+	{"late member of a group stays active", "broker/resume.go",
+		" || c.Stream != nil && c.Stream.Member.Active", ""},
 }
 
 // readMutants must be detected by TestRedeclarationsAreLinearizable.
