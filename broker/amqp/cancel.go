@@ -8,16 +8,33 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 )
 
-// RabbitMQ 4.2 sends basic.cancel only for a deleted queue. Many frameworks ignore it, and recover
-// only from a closed channel. Celery recovers only from basic.cancel. For any other cause, a client
-// therefore gets basic.cancel first, and channel.close unless it replaces the consumer.
+// RabbitMQ 4.2 sends basic.cancel only for a deleted queue, and most clients take it to mean that:
+// they forget the consumer, or ignore it. For any other cause, Warren therefore closes the channel.
+// Only Celery, through py-amqp, recovers from basic.cancel and not from a closed channel.
+
+// TimeoutResponse is a way to tell a client that a delivery has timed out.
+type TimeoutResponse string
+
+const (
+	// CloseChannel closes the channel at once, as RabbitMQ 4.2 does.
+	CloseChannel TimeoutResponse = "close"
+	// CancelConsumer sends basic.cancel, and closes the channel unless the client replaces the consumer.
+	CancelConsumer TimeoutResponse = "cancel"
+)
 
 // replaceTimeout is how long a client has to start another consumer on the channel.
 const replaceTimeout = 3 * time.Second
 
-// skipsCancel reports whether a client library gets channel.close at once. Rascal, which announces
-// itself as amqplib, answers basic.cancel by ignoring the channel until all its jobs have ended.
-func skipsCancel(product string) bool { return product == "amqplib" }
+// cancelsFirst reports whether basic.cancel precedes the close of the channel.
+func (n *connection) cancelsFirst(c broker.Cancellation) bool {
+	if !n.peer.cancelNotify || c.ConsumerTag == "" {
+		return false
+	}
+	if response := n.server.config.TimeoutResponse; c.Cause == broker.AckTimeout && response != "" {
+		return response == CancelConsumer
+	}
+	return n.peer.isPyAMQP
+}
 
 // Cancelled tells the client that the broker cancelled a consumer. It must act before it returns,
 // because the channel number may be reused afterwards.
@@ -29,11 +46,11 @@ func (n *connection) Cancelled(cancelled broker.Cancellation) {
 		if n.peer.cancelNotify {
 			c.sendCancel(cancelled.ConsumerTag)
 		}
-	case !n.peer.cancelNotify || n.peer.skipsCancel || cancelled.ConsumerTag == "":
-		c.Interrupt(n.explainCancellation(cancelled))
-	default:
+	case n.cancelsFirst(cancelled):
 		c.awaitReplacement(n.explainCancellation(cancelled))
 		c.sendCancel(cancelled.ConsumerTag)
+	default:
+		c.Interrupt(n.explainCancellation(cancelled))
 	}
 }
 

@@ -231,8 +231,8 @@ func TestLostConsumersMessagesAreRedelivered(t *testing.T) {
 	})
 }
 
-// When x-consumer-timeout expires, the message is requeued. The consumer is cancelled or, if the
-// client does not support cancel notifications, its channel is closed.
+// When x-consumer-timeout expires, the message is requeued and the channel closes, whatever the
+// client's capabilities.
 func TestAckTimeoutRequeuesMessage(t *testing.T) {
 	t.Parallel()
 	eachWithNode(t, map[string]amqp091.Map{"told": amqptest.Everything, "old": amqptest.Nothing}, func(t *testing.T, capabilities amqp091.Map) {
@@ -244,15 +244,9 @@ func TestAckTimeoutRequeuesMessage(t *testing.T) {
 		began := time.Now()
 		ch.ConsumeWith(&amqp091.BasicConsume{Queue: q, ConsumerTag: "t", Arguments: table(t, amqp091.Map{"x-consumer-timeout": int32(1000)})})
 		ch.ExpectBodies("a")
-		if len(capabilities) > 0 {
-			if m := ch.Expect(amqp091.BasicCancelID).Method.(*amqp091.BasicCancel); m.ConsumerTag != "t" {
-				t.Fatalf("%+v", m)
-			}
-		} else {
-			ch.ExpectClose(amqp091.PreconditionFailed, 0, "delivery acknowledgement on channel 1 timed out. Timeout value used: 1000 ms. "+
-				"This timeout value can be configured, see consumers doc guide to learn more")
-			ch.Reopen()
-		}
+		ch.ExpectClose(amqp091.PreconditionFailed, 0, "delivery acknowledgement on channel 1 timed out. Timeout value used: 1000 ms. "+
+			"This timeout value can be configured, see consumers doc guide to learn more")
+		ch.Reopen()
 		if d := time.Since(began); d < 900*time.Millisecond {
 			t.Fatalf("the consumer timed out too early, after %v", d)
 		}

@@ -27,7 +27,7 @@ type clientInfo struct {
 	name               string
 	properties         []byte // client properties, as an encoded field table
 	cancelNotify       bool   // the client accepts basic.cancel from the server
-	skipsCancel        bool   // see the function
+	isPyAMQP           bool   // the client library is that of Celery
 	blockedNotify      bool   // the client accepts connection.blocked
 	loginFailureNotify bool   // the client accepts connection.close after a failed login
 	reservedHeaders    bool   // the client forwards messages, and needs their reserved headers
@@ -204,7 +204,7 @@ func (c *clientInfo) parseProperties(properties amqp091.Table) {
 	}
 	v, _ := properties.Lookup("product")
 	product, _ := v.Text()
-	c.skipsCancel = skipsCancel(string(product))
+	c.isPyAMQP = string(product) == "py-amqp"
 	v, _ = properties.Lookup("capabilities")
 	capabilities, _ := v.Table()
 	supports := func(name string) bool {

@@ -152,7 +152,8 @@ func TestConsumerTimeoutActsOnClassicQueue(t *testing.T) {
 			began := time.Now()
 			ch.Consume(queue, suffix)
 			ch.ExpectBodies("a")
-			ch.Expect(amqp091.BasicCancelID)
+			ch.ExpectClose(amqp091.PreconditionFailed, 0, "")
+			ch.Reopen()
 			if waited := time.Since(began); waited < time.Second {
 				t.Errorf("%s: the consumer was cancelled after %v", suffix, waited)
 			}

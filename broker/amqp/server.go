@@ -25,6 +25,9 @@ type Config struct {
 	NoHeartbeat bool
 	// Prefetch is the prefetch count of consumers until their channel sets another. Zero is unlimited.
 	Prefetch uint16
+	// TimeoutResponse is how a client learns that a delivery has timed out. By default, py-amqp gets
+	// CancelConsumer, and every other client CloseChannel.
+	TimeoutResponse TimeoutResponse
 	// MaxMessage is the largest message body, in bytes. The default is 128 MiB, and values above
 	// 512 MiB are reduced to that.
 	MaxMessage uint64

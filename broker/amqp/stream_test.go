@@ -351,11 +351,12 @@ func TestStreamConsumerTimesOut(t *testing.T) {
 		expectOffsets(plain, 0, 1, 2)
 		active.Ack(expectOffsets(active, 0, 1, 2)[0], false)
 		for _, ch := range []*amqptest.Channel{plain, active} {
-			ch.Expect(amqp091.BasicCancelID)
+			if before := ch.ExpectClose(amqp091.PreconditionFailed, 0, ""); len(before) > 0 {
+				t.Errorf("got %s before the close, want nothing", amqptest.Describe(before[0].Method))
+			}
 			if waited := time.Since(began); waited < time.Second {
 				t.Errorf("the consumer was cancelled after %v", waited)
 			}
-			expectOnly(ch)
 		}
 		expectOnly(standby, 1, 2)
 		s.expectCursor("c", 1)
@@ -381,7 +382,8 @@ func TestRevokedReadPermissionCancelsAStreamConsumer(t *testing.T) {
 		standby := s.reader(10, withCursor("c"))
 
 		grant("^other$")
-		ch.Expect(amqp091.BasicCancelID)
+		ch.ExpectClose(amqp091.AccessRefused, 0, "")
+		ch.Reopen()
 		s.fill(1)
 		expectOnly(standby, 1, 2)
 		expectOnly(ch)

@@ -223,14 +223,12 @@ func TestUpdateSecretReplacesExpiryAndPermissions(t *testing.T) {
 		expectCode(t, publishWith(conn, "amq.direct", "", ""), 0)
 		ch, err := conn.Channel()
 		expectCode(t, err, 0)
-		cancelled := ch.NotifyCancel(make(chan string, 1))
+		revoked := ch.NotifyClose(make(chan *amqp.Error, 1))
 		_, err = ch.Consume("old", "reader", false, false, false, false, nil)
 		expectCode(t, err, 0)
 
 		expectCode(t, conn.UpdateSecret(c.issuer.TokenUntil(second, "bob", "configure:*/new"), "refresh"), 0)
-		if tag := <-cancelled; tag != "reader" {
-			t.Errorf("got the cancellation of %q", tag)
-		}
+		expectCode(t, <-revoked, amqp.AccessRefused)
 		<-time.After(time.Until(first) + 5*time.Second) // in virtual time
 		expectCode(t, declareWith(conn, "new"), 0)
 		expectCode(t, declareWith(conn, "old"), amqp.AccessRefused)

@@ -22,7 +22,9 @@ func TestSlowRevocationEndsBeforeItIsConfirmed(t *testing.T) {
 	name := func(i int) string { return fmt.Sprint(strings.Repeat("a", 200), i) }
 	for i := range 30 {
 		succeed(t, declareWith(conn, name(i)))
-		_, err := ch.Consume(name(i), "", false, false, false, false, nil)
+		own, err := conn.Channel() // a revocation closes it
+		succeed(t, err)
+		_, err = own.Consume(name(i), "", false, false, false, false, nil)
 		succeed(t, err)
 	}
 	succeed(t, admin.PutPermission(t.Context(),

@@ -14,6 +14,7 @@ type Options struct {
 	Vhost        string // default "/"
 	Mechanism    string // SASL mechanism; default PLAIN
 	Response     string // SASL response; default user guest, password guest
+	Product      string // the client library; default amqptest
 	Capabilities amqp091.Map
 	FrameMax     uint32
 	ChannelMax   uint16
@@ -112,7 +113,10 @@ func (c *Conn) SendStartOk(o Options) {
 	if o.Capabilities == nil {
 		o.Capabilities = Everything
 	}
-	c.Send(0, &amqp091.ConnectionStartOk{ClientProperties: Table(c.T, amqp091.Map{"product": "amqptest", "capabilities": o.Capabilities}),
+	if o.Product == "" {
+		o.Product = "amqptest"
+	}
+	c.Send(0, &amqp091.ConnectionStartOk{ClientProperties: Table(c.T, amqp091.Map{"product": o.Product, "capabilities": o.Capabilities}),
 		Mechanism: o.Mechanism, Response: o.Response, Locale: "en_US"})
 }
 

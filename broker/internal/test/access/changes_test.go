@@ -200,15 +200,17 @@ func TestRevokedReadCancelsConsumers(t *testing.T) {
 	onEachRoute(t, func(t *testing.T, c *testCluster, via *nodetest.Node) {
 		a, n := c.connectSubject(via)
 		a.Consume("other.q", "kept")
-		a.Consume("done", "lost")
+		lost := a.Conn.Channel(2)
+		lost.Consume("done", "lost")
 		c.administer(nativePublish("orders", "early"))
-		early := a.ExpectBodies("early")[0]
+		lost.ExpectBodies("early")
 		n.must(&native.Consume{Queue: "done", ConsumerTag: "lost"})
 
 		// The publish follows the response to the change without any pause.
 		c.administer(permit("", "", "^other"), nativePublish("orders", "late"), nativePublish("orders", "late"))
-		if m := a.Expect(amqp091.BasicCancelID).Method.(*amqp091.BasicCancel); m.ConsumerTag != "lost" {
-			t.Errorf("the broker cancelled the AMQP consumer %q", m.ConsumerTag)
+		const text = "user '" + subject + "' may no longer read the queue of consumer 'lost'"
+		if before := lost.ExpectClose(amqp091.AccessRefused, 0, text); len(before) > 0 {
+			t.Errorf("got %d frames before the close, want none", len(before))
 		}
 		a.Nothing(time.Second)
 		pushed := n.takePushed()
@@ -220,9 +222,8 @@ func TestRevokedReadCancelsConsumers(t *testing.T) {
 		if cancel.ConsumerTag != "lost" || cancel.QueueGone {
 			t.Errorf("the native consumer got %+v", cancel)
 		}
-		a.Ack(early.Tag, false)
 		a.ExpectConsumers("done", 0)
-		c.expectDone("late", "late")
+		c.expectDone("early", "late", "late")
 
 		c.administer(&native.Publish{RoutingKey: "other.q", Body: []byte("kept")})
 		a.ExpectBodies("kept")
@@ -236,8 +237,11 @@ func TestRevokedReadCancelsConsumers(t *testing.T) {
 // Acknowledging frees prefetch credit, which must not bring the queue's backlog.
 func TestRevokedConsumerGetsNoBacklog(t *testing.T) {
 	onEachRoute(t, func(t *testing.T, c *testCluster, via *nodetest.Node) {
-		a, _ := c.connectSubject(via)
+		c.administer(putUser(subject), permitAll(home, subject))
 		c.administer(nativePublish("orders", "1"), nativePublish("orders", "2"), nativePublish("orders", "3"))
+		conn := amqptest.On(t, c.Dial(via.AMQPAddr()))
+		conn.Open(amqptest.Options{Vhost: home, Response: plain(subject), Product: "py-amqp"}) // its channel stays open
+		a := conn.Channel(1)
 		a.Qos(1, false)
 		a.Consume("done", "")
 		first := a.ExpectBodies("1")[0]

@@ -169,10 +169,21 @@ func (c *testCluster) connect() *amqptest.Channel { return c.connectTo(c.holder)
 // the session's record has had time to commit.
 func (c *testCluster) connectTo(r role) *amqptest.Channel {
 	c.t.Helper()
+	return c.connectWith(r, amqptest.Options{})
+}
+
+// connectCelery is connect for a client that learns of a consumer timeout by basic.cancel.
+func (c *testCluster) connectCelery() *amqptest.Channel {
+	c.t.Helper()
+	return c.connectWith(c.holder, amqptest.Options{Product: "py-amqp"})
+}
+
+func (c *testCluster) connectWith(r role, o amqptest.Options) *amqptest.Channel {
+	c.t.Helper()
 	socket, err := c.DialAMQP(c.t.Context(), "client", c.nodes[r])
 	c.check(err)
 	conn := amqptest.On(c.t, socket)
-	conn.Open(amqptest.Options{})
+	conn.Open(o)
 	ch := conn.Channel(1)
 	c.pass(50 * time.Millisecond)
 	return ch

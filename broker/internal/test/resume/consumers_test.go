@@ -159,7 +159,7 @@ func TestAcknowledgementTimeoutSurvives(t *testing.T) {
 		if took := time.Since(delivered); took < timeout-10*time.Millisecond || took > timeout+1500*time.Millisecond {
 			t.Errorf("the delivery timed out after %v, want %v", took, timeout)
 		}
-		ch.Expect(amqp091.BasicCancelID)
+		expectTimeout(t, ch)
 		other.ExpectConsumers("q", 1)
 	})
 }

@@ -152,8 +152,7 @@ func TestCursorTimeoutThatTheHolderMissedSkipsNothing(t *testing.T) {
 		c.cut(oldLeader, third)
 		read(standby, 1, withCursor, 0)
 		c.failOver()
-		ch.Expect(amqp091.BasicCancelID)
-		ch.Leave()
+		expectTimeout(t, ch)
 		expectOnlyOffsets(standby)
 		c.expectCursor(0)
 		standby.Ack(1, false)
@@ -213,11 +212,11 @@ func TestCursorResetWhileItsHolderWasLate(t *testing.T) {
 		other.Fill("s", "3")
 		c.Net.Heal()
 		for _, ch := range []*amqptest.Channel{reset, deleted} {
-			ch.Expect(amqp091.BasicCancelID)
-			expectOnlyOffsets(ch)
+			ch.ExpectClose(amqp091.PreconditionFailed, 0, "")
 		}
 		expectOnlyOffsets(plain, 3)
 		c.expectCursor(1)
+		reset.Reopen()
 		read(reset, 9, withCursor, 1, 2, 3)
 	})
 }

@@ -195,8 +195,7 @@ func TestTimeoutThatTheHolderMissedCancelsTheConsumer(t *testing.T) {
 		c.cut(oldLeader, third)
 		subscribe(other, "q", 0, "1")
 		c.failOver()
-		ch.Expect(amqp091.BasicCancelID)
-		ch.Leave() // must not requeue the other consumer's delivery
+		expectTimeout(t, ch) // the close must not requeue the other consumer's delivery
 		expectOnly(other)
 		other.ExpectConsumers("q", 1)
 	})

@@ -70,7 +70,7 @@ func TestUncommittedAcknowledgementDoesNotTimeOut(t *testing.T) {
 		ch.Call(&amqp091.TxRollback{})
 		ch.Ack(1, false)
 		ch.Call(&amqp091.TxCommit{})
-		ch.Expect(amqp091.BasicCancelID) // the other delivery is overdue
+		expectTimeout(t, ch) // the other delivery is overdue
 		expectContents(c.connectTo(newLeader), "q", "rolled back")
 	})
 }

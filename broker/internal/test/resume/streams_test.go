@@ -147,7 +147,7 @@ func TestStreamAcknowledgementTimeoutSurvives(t *testing.T) {
 		expectOffsets(ch, false, 2)
 		c.pass(timeout / 2)
 		c.failOver()
-		ch.Expect(amqp091.BasicCancelID)
+		expectTimeout(t, ch)
 		if took := time.Since(began); took < timeout || took > timeout*3/2 {
 			t.Errorf("the consumer was cancelled after %v, want about %v", took, timeout)
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/amqp"
 	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
@@ -19,7 +20,7 @@ func withConsumerTimeout(c *server.Config) { c.Broker.ConsumerTimeout = 2 * time
 
 func TestChannelClosesIfATimeoutIsIgnored(t *testing.T) {
 	onCluster(t, func(t *testing.T, c *testCluster) {
-		ch := c.connect()
+		ch := c.connectCelery()
 		queueOf(ch, "q", 2, nil)
 		subscribe(ch, "q", 1, "1")
 		ch.Expect(amqp091.BasicCancelID)
@@ -32,7 +33,7 @@ func TestChannelClosesIfATimeoutIsIgnored(t *testing.T) {
 
 func TestChannelStaysOpenOnlyIfEveryConsumerIsReplaced(t *testing.T) {
 	onCluster(t, func(t *testing.T, c *testCluster) {
-		all, some := c.connect(), c.connect()
+		all, some := c.connectCelery(), c.connectCelery()
 		for queue, ch := range map[string]*amqptest.Channel{"all": all, "some": some} {
 			queueOf(ch, queue, 2, nil)
 			queueOf(ch, queue+"-empty", 0, nil)
@@ -53,29 +54,45 @@ func TestChannelStaysOpenOnlyIfEveryConsumerIsReplaced(t *testing.T) {
 	}, withConsumerTimeout)
 }
 
-func TestTimeoutClosesAChannelOfAmqplibAtOnce(t *testing.T) {
-	onCluster(t, func(t *testing.T, c *testCluster) {
-		socket, err := c.DialAMQP(t.Context(), "client", c.nodes[third])
-		c.check(err)
-		conn := amqptest.On(t, socket)
-		conn.Start()
-		conn.Send(0, &amqp091.ConnectionStartOk{Mechanism: "PLAIN", Response: "\x00guest\x00guest", Locale: "en_US",
-			ClientProperties: amqptest.Table(t, amqp091.Map{"product": "amqplib", "capabilities": amqptest.Everything})})
-		conn.Expect(0, amqp091.ConnectionTuneID)
-		conn.Send(0, &amqp091.ConnectionTuneOk{ChannelMax: 2047, FrameMax: 4096})
-		conn.OpenVhost(amqptest.Options{})
-		ch := conn.Channel(1)
-		queueOf(ch, "q", 1, nil)
-		subscribe(ch, "q", 1, "1")
-		if before := ch.ExpectClose(amqp091.PreconditionFailed, 0, timedOutText); len(before) > 0 {
-			t.Errorf("got %s before the close, want nothing", amqptest.Describe(before[0].Method))
-		}
-	}, withConsumerTimeout)
+func TestResponseToATimeout(t *testing.T) {
+	for _, test := range []struct {
+		name     string
+		response amqp.TimeoutResponse
+		client   amqptest.Options
+		cancels  bool
+	}{
+		{"amqp091-go", "", amqptest.Options{Product: "AMQP 0.9.1 Client"}, false},
+		{"py-amqp", "", amqptest.Options{Product: "py-amqp"}, true},
+		{"py-amqp without the capability", "", amqptest.Options{Product: "py-amqp", Capabilities: amqptest.Nothing}, false},
+		{"close for py-amqp", amqp.CloseChannel, amqptest.Options{Product: "py-amqp"}, false},
+		{"cancel for any client", amqp.CancelConsumer, amqptest.Options{}, true},
+		{"cancel without the capability", amqp.CancelConsumer, amqptest.Options{Capabilities: amqptest.Nothing}, false},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			onCluster(t, func(t *testing.T, c *testCluster) {
+				ch := c.connectWith(third, test.client)
+				queueOf(ch, "q", 1, nil)
+				subscribe(ch, "q", 1, "1")
+				if test.cancels {
+					ch.Expect(amqp091.BasicCancelID)
+				}
+				expectTimeout(t, ch)
+			}, withConsumerTimeout, func(c *server.Config) { c.AMQP.TimeoutResponse = test.response })
+		})
+	}
+}
+
+// expectTimeout expects the close of a channel after a timeout as its next event.
+func expectTimeout(t *testing.T, ch *amqptest.Channel) {
+	t.Helper()
+	if before := ch.ExpectClose(amqp091.PreconditionFailed, 0, ""); len(before) > 0 {
+		t.Errorf("got %s before the close, want nothing", amqptest.Describe(before[0].Method))
+	}
 }
 
 func TestSettlingAfterATimeoutDoesNothing(t *testing.T) {
 	onEachFailover(t, func(t *testing.T, c *testCluster) {
-		ch := c.connect()
+		ch := c.connectCelery()
 		queueOf(ch, "q", 1, nil)
 		queueOf(ch, "other", 0, nil)
 		subscribe(ch, "q", 1, "1")
@@ -92,7 +109,7 @@ func TestSettlingAfterATimeoutDoesNothing(t *testing.T) {
 
 func TestTransactionCannotSettleAfterATimeout(t *testing.T) {
 	onCluster(t, func(t *testing.T, c *testCluster) {
-		ch := c.connect()
+		ch := c.connectCelery()
 		queueOf(ch, "q", 1, nil)
 		subscribe(ch, "q", 1, "1")
 		ch.Call(&amqp091.TxSelect{})

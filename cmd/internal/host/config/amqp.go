@@ -1,9 +1,11 @@
 package config
 
 import (
+	"cmp"
 	"math"
 	"time"
 
+	"github.com/warrenmq/warren/broker/amqp"
 	"github.com/warrenmq/warren/broker/server"
 )
 
@@ -14,6 +16,8 @@ type AMQP struct {
 	AMQPChannelMax Count    `name:"amqp-channel-max" env:"WARREN_AMQP_CHANNEL_MAX" default:"2047" group:"Clients" help:"Maximum number of channels of one AMQP 0-9-1 connection, up to 65535."`
 	AMQPPrefetch   Count    `name:"amqp-prefetch" env:"WARREN_AMQP_PREFETCH" default:"0" group:"Clients" help:"Prefetch count of AMQP 0-9-1 consumers whose client sets none; 0 is unlimited."`
 
+	ConsumerTimeoutResponse string `env:"WARREN_CONSUMER_TIMEOUT_RESPONSE" values:"close,cancel" placeholder:"MODE" group:"Clients" help:"How an AMQP 0-9-1 client learns that a delivery has timed out: close (its channel closes, as in RabbitMQ 4.2) or cancel (it gets basic.cancel, and its channel closes unless it subscribes again within 3s). If unset, it is cancel for py-amqp, which Celery uses, and close for other clients."`
+
 	MessageTimestamps string `name:"message-timestamps" env:"WARREN_MESSAGE_TIMESTAMPS" values:"off,missing,overwrite" default:"off" group:"Clients" help:"Whether published messages get their time of arrival in the property timestamp and the header timestamp_in_ms: off, missing (keep the publisher's values) or overwrite. Use the same value on every node."`
 }
 
@@ -23,6 +27,7 @@ func (s *Serve) checkAMQP(c *check) {
 	c.size("amqp-frame-max", s.AMQPFrameMax, 4<<10, 512<<10)
 	c.count("amqp-channel-max", s.AMQPChannelMax, 1, math.MaxUint16)
 	c.count("amqp-prefetch", s.AMQPPrefetch, 0, math.MaxUint16)
+	c.oneOf("consumer-timeout-response", cmp.Or(s.ConsumerTimeoutResponse, "close"), "close", "cancel")
 	c.oneOf("message-timestamps", s.MessageTimestamps, "off", "missing", "overwrite")
 }
 
@@ -38,6 +43,6 @@ func (s *Serve) applyAMQP(config *server.Config) {
 	config.Broker.Timestamps = s.MessageTimestamps
 	c := &config.AMQP
 	c.Heartbeat, c.NoHeartbeat = uint16(s.AMQPHeartbeat.Duration/time.Second), s.AMQPHeartbeat.Duration == 0
-	c.Prefetch = uint16(s.AMQPPrefetch.N)
+	c.Prefetch, c.TimeoutResponse = uint16(s.AMQPPrefetch.N), amqp.TimeoutResponse(s.ConsumerTimeoutResponse)
 	c.FrameMax, c.ChannelMax = uint32(s.AMQPFrameMax.Bytes), uint16(s.AMQPChannelMax.N)
 }

@@ -19,6 +19,7 @@ func protocolRules() []rule {
 		bounded("frame_max", "amqp-frame-max", 4<<10, 512<<10, ""),
 		bounded("channel_max", "amqp-channel-max", 1, math.MaxUint16, ""),
 		bounded("default_consumer_prefetch", "amqp-prefetch", 0, math.MaxUint16, ""),
+		either("consumer_timeout_response", "consumer-timeout-response", "close_channel=close", "notify_consumer=cancel"),
 		bounded("mqtt.prefetch", "mqtt-prefetch", 1, 1024, ""),
 		bounded("mqtt.max_packet_size_authenticated", "mqtt-max-packet-size", 1, 1<<30, ""),
 		bounded("stomp.max_frame_size", "stomp-max-frame-size", 1, 1<<30, ""),
