@@ -209,8 +209,9 @@ func (n *connection) Cancelled(c broker.Cancellation) {
 	case l == nil:
 	case c.Cause == broker.ReadRevoked:
 		l.failLocked(amqp10.Errorf(amqp10.UnauthorizedAccess, "the user may no longer read queue '%s'", l.queue))
-	case c.Cause == broker.AckTimeout:
-		l.failLocked(amqp10.Errorf(amqp10.PreconditionFailed, "a delivery was not settled within the timeout of %v", c.Timeout))
+	case c.Cause == broker.AckTimeout: // no client attaches again after a detach
+		l.session.Interrupt(amqp10.Errorf(amqp10.ConnectionForced,
+			"a delivery from queue '%s' was not settled within the timeout of %v", l.queue, c.Timeout))
 	default:
 		l.failLocked(queueDeleted(l.queue))
 	}

@@ -270,3 +270,19 @@ func TestStreamThatGrowsWhileItsReaderHasNoCredit(t *testing.T) {
 		c.equal([]any{l.grant(9).next(), l.next()}, "[b c]")
 	})
 }
+
+// Clients attach a receiver again only after they have lost the connection.
+func TestConsumerTimeoutClosesTheConnection(t *testing.T) {
+	run(t, func(c *cluster, s *session) {
+		c.declare("hung", table{"x-queue-type": "quorum", "x-delivery-limit": 0, "x-consumer-timeout": 1000})
+		c.declare("healthy", table{"x-queue-type": "quorum", "x-delivery-limit": 0})
+		for _, queue := range []string{"healthy", "hung"} {
+			s.fill(queue, "m")
+			s.receiver(queue).get()
+		}
+		c.equal(s.await(&s.closed), wire.ConnectionForced)
+		c.equal(strings.Contains(s.reason, "queue 'hung' was not settled within"), true, s.reason)
+		c.equal(c.ready("hung"), 0, "hung jobs")
+		c.equal(c.ready("healthy"), 1, "healthy jobs")
+	})
+}

@@ -59,7 +59,7 @@ type outboundReport struct {
 	Settled  bool           `json:"send_settled"`
 	MaxSize  sizeLimit      `json:"max_message_size"`
 	Filters  []filterReport `json:"filter"`
-	TimedOut bool           `json:"consumer_timeout"` // never set, because a timeout detaches the link
+	TimedOut bool           `json:"consumer_timeout"` // never set, because a timeout closes the connection
 
 	encodedFilters amqp10.Value
 }

@@ -155,24 +155,28 @@ func TestConsumerTimeoutPreventsACommit(t *testing.T) {
 		s.fill("timed", "a")
 		s.fill("q", "b c")
 		for wait := time.Duration(0); !c.Failed(); wait -= time.Millisecond {
+			s = c.connect().begin()
 			s.pass(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 			tx, l, others := s.transaction(), s.receiver("timed"), s.receiver("q").drain(2)
 			m := l.get()
 			if start := time.Now(); wait == 0 {
-				c.equal(l.await(&l.detached), wire.PreconditionFailed)
+				s.await(&s.closed)
 				wait = time.Since(start)
-			} else {
-				s.pass(wait)
+				continue
 			}
+			s.pass(wait)
 			for _, m := range []*message{others[0], m, others[1]} {
 				tx.accept(m, true)
 			}
-			got := []any{tx.commit(), c.ready("timed"), c.ready("q")}
-			if got[0] == "accepted" {
-				c.equal(got, "[accepted 0 0]")
+			commit := tx.post(tx.discharge(false))
+			s.until("an outcome or a close", func() bool { return s.outcomes[commit] != nil || s.closed != "" })
+			ready := []int{c.ready("timed"), c.ready("q")}
+			if s.outcomes[commit].Descriptor() == wire.TypeAccepted {
+				c.equal(ready, "[0 0]")
 				return
 			}
-			c.equal(got, []any{wire.TransactionRollback, 1, 2}, wait)
+			c.equal(s.await(&s.closed), wire.ConnectionForced, wait)
+			c.equal(ready, "[1 2]", wait)
 		}
 	})
 }

@@ -54,6 +54,9 @@ func (c *Channel) Abort(err error) {
 // Interrupt is Abort for a close on the broker's initiative, which uses no attempt of the deliveries.
 func (c *Channel) Interrupt(err error) {
 	c.interrupted.Store(true)
+	if endsConnection(err) {
+		c.session.conn.stopping.Store(true)
+	}
 	c.Abort(err)
 }
 

@@ -51,7 +51,7 @@ type Conn struct {
 	written chan struct{}  // closed when the writer has finished
 	work    sync.WaitGroup // all goroutines but the reader
 
-	stopping atomic.Bool // the node is being stopped or drained
+	stopping atomic.Bool // the node stops, drains or interrupts it, so requeued deliveries use no attempt
 
 	// Only the reader uses these fields.
 	session       *Session        // nil until Open

@@ -62,6 +62,19 @@ func TestAcknowledgementTimeout(t *testing.T) {
 	}, func(c *server.Config) { c.Broker.ConsumerTimeout = 5 * time.Second })
 }
 
+func TestTimeoutUsesNoAttemptOfOtherMessages(t *testing.T) {
+	run(t, func(c *cluster) {
+		const lastAttempt = " x-queue-type:quorum x-delivery-limit:0"
+		k := c.connect()
+		k.send("SUBSCRIBE >q ack:client"+lastAttempt, "SEND >q"+lastAttempt+"|hung").expect("hung")
+		pass(3 * time.Second)
+		k.send("SEND >q" + lastAttempt + "|healthy").expect("healthy")
+		pass(4 * time.Second)
+		k.expect("ERROR precondition_failed, closed")
+		equal(c, c.drain("q"), "healthy")
+	}, func(c *server.Config) { c.Broker.ConsumerTimeout = 5 * time.Second })
+}
+
 func TestClientThatHasLeftTakesNoMessages(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.connect().send("SEND >q|1", "SUBSCRIBE >q", "SEND >q|2").leave()

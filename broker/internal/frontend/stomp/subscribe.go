@@ -217,7 +217,7 @@ func (n *connection) Cancelled(c broker.Cancellation) {
 	}
 	r.about = frame.Header{Name: "subscription", Value: s.tag[len(idTagPrefix):]}
 	if r.closes {
-		n.channel.Abort(r)
+		n.channel.Interrupt(r)
 	} else {
 		n.sendError(r)
 	}
