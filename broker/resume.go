@@ -28,6 +28,7 @@ const (
 	reasonUnreachable = "the leader lost contact with this node; connect again"
 	reasonEnded       = "the connection was closed while the leader changed; connect again"
 	reasonNoReceipts  = "the new leader cannot tell which of the connection's requests took effect; connect again"
+	reasonReaderGone  = "the cursor or queue of a consumer changed during a leader change; connect again"
 	reasonLate        = "this node reached the new leader too late to keep the connection's deliveries; connect again"
 )
 

@@ -116,7 +116,8 @@ func (t *adoption) finish(sessions []resumed) {
 	for _, c := range t.consumers {
 		ch := c.channel
 		ch.mu.Lock()
-		if c.joined = true; ch.session.attachment == nil { // a client has resumed it on a new connection
+		hasHolder := ch.session.attachment != nil
+		if c.joined = true; !hasHolder { // a client has resumed it on a new connection
 			c.reportJoined()
 		}
 		ch.mu.Unlock()
@@ -128,6 +129,8 @@ func (t *adoption) finish(sessions []resumed) {
 		switch {
 		case c.queue.deleted:
 			ch.cancelConsumer(c.consumer, Cancellation{Cause: QueueGone})
+		case c.gone && hasHolder: // most clients subscribe again only on a new connection
+			ch.session.end(reasonReaderGone)
 		case c.gone:
 			ch.cancelConsumer(c.consumer, Cancellation{Cause: readerGone})
 		case c.timedOut:

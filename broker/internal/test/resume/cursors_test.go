@@ -212,12 +212,11 @@ func TestCursorResetWhileItsHolderWasLate(t *testing.T) {
 		other.Fill("s", "3")
 		c.Net.Heal()
 		for _, ch := range []*amqptest.Channel{reset, deleted} {
-			ch.ExpectClose(amqp091.PreconditionFailed, 0, "")
+			ch.Conn.ExpectClose(amqp091.ConnectionForced, amqptest.AnyMethod, "")
 		}
 		expectOnlyOffsets(plain, 3)
 		c.expectCursor(1)
-		reset.Reopen()
-		read(reset, 9, withCursor, 1, 2, 3)
+		read(c.connect(), 9, withCursor, 1, 2, 3)
 	})
 }
 
