@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/format/mqttconvert"
@@ -15,10 +13,6 @@ import (
 	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
-
-// retainedAlarmWait is how long a subscription waits for an alarm that blocks its retained messages. The
-// client gets no deliveries meanwhile, and the alarm may need it to consume.
-const retainedAlarmWait = 5 * time.Second
 
 // mqttID returns the client ID of an MQTT client, and "" for any other.
 func (c *Client) mqttID() string {
@@ -79,7 +73,7 @@ func (s *Session) connectMQTT(ctx context.Context, c fsm.ConnectMQTT) (*fsm.MQTT
 
 func (s *Session) subscribeMQTT(ctx context.Context, c fsm.SubscribeMQTT) error {
 	c.Owner = s.ID
-	err := s.subscriptionCheck(ctx)(c)
+	err := s.checkSubscription(c)
 	if err == nil {
 		_, err = s.declare(ctx, c)
 	}
@@ -89,10 +83,10 @@ func (s *Session) subscribeMQTT(ctx context.Context, c fsm.SubscribeMQTT) error 
 // changeSubscriptions returns Parts and Messages of the command's result, with the leader's refusals.
 func (s *Session) changeSubscriptions(ctx context.Context, c fsm.ChangeSubscriptions) ([]link.Outcome, uint64, error) {
 	c.Owner, c.Filters = s.ID, slices.Clone(c.Filters)
-	outcomes, check := make([]link.Outcome, len(c.Filters)), s.subscriptionCheck(ctx)
+	outcomes := make([]link.Outcome, len(c.Filters))
 	for i := 0; i < len(c.Filters) && !c.Unsubscribe; i++ {
 		f := &c.Filters[i]
-		if err := check(fsm.SubscribeMQTT{Subscription: f.Subscription, SendRetained: f.SendRetained}); err != nil {
+		if err := s.checkSubscription(fsm.SubscribeMQTT{Subscription: f.Subscription, SendRetained: f.SendRetained}); err != nil {
 			e := AsError(err)
 			outcomes[i], *f = link.Outcome{Code: e.Code, Message: e.Message}, fsm.MQTTFilter{}
 		}
@@ -109,20 +103,14 @@ func (s *Session) changeSubscriptions(ctx context.Context, c fsm.ChangeSubscript
 	return outcomes[:len(r.Parts)], r.Messages, err
 }
 
-// subscriptionCheck returns a function that refuses subscriptions. It waits at most once for an alarm.
-func (s *Session) subscriptionCheck(ctx context.Context) func(fsm.SubscribeMQTT) error {
-	alarmStays := sync.OnceValue(func() bool {
-		ctx, cancel := context.WithTimeout(ctx, retainedAlarmWait)
-		defer cancel()
-		return s.flow.Wait(ctx, s.ended) != nil
-	})
-	return func(c fsm.SubscribeMQTT) error {
-		err := s.permit.MQTTFilter(c.Subscription.Filter)
-		if err == nil && s.flow.Blocked() && s.machine.SendsRetained(s.Vhost.Number, c) && alarmStays() {
-			return errorf(fsm.QueueFull, "QUEUE_FULL - an alarm blocks the copies of retained messages; subscribe again later")
-		}
-		return err
+// checkSubscription also refuses one whose retained messages an alarm blocks. The client's node then
+// subscribes without them, and asks for them later.
+func (s *Session) checkSubscription(c fsm.SubscribeMQTT) error {
+	err := s.permit.MQTTFilter(c.Subscription.Filter)
+	if err == nil && s.flow.Blocked() && s.machine.SendsRetained(s.Vhost.Number, c) {
+		return errorf(fsm.QueueFull, "QUEUE_FULL - an alarm blocks the copies of retained messages")
 	}
+	return err
 }
 
 // permitConsuming also keeps other clients from the queues of an MQTT session.

@@ -29,9 +29,8 @@ const (
 
 // The codes of a SASL outcome.
 const (
-	saslOK        = 0
-	saslRefused   = 1
-	saslTemporary = 4
+	saslOK      = 0
+	saslRefused = 1
 )
 
 var errLoginRefused = errors.New("the login was refused")
@@ -47,15 +46,28 @@ func (n *connection) login() (*auth.Identity, string, error) {
 	}
 	id, refused := n.Login(login)
 	if refused != nil {
-		code := uint64(saslTemporary)
-		if refused.Outcome == auth.Refused {
-			code = saslRefused
-		}
-		n.sendValue(0, amqp10.TypeSASLOutcome.Of(amqp10.Ubyte.Number(code), amqp10.Binary.Text(refused.Detail)))
+		n.refuseLogin(refused)
 		return nil, "", errLoginRefused
 	}
 	n.sendValue(0, amqp10.TypeSASLOutcome.Of(amqp10.Ubyte.Number(saslOK)))
 	return id, login.Mechanism, n.exchangeHeader(amqp10.ProtocolHeader)
+}
+
+// refuseLogin reports a failed login. Clients give up after any failure of SASL, even sys-temp. If the
+// credentials were not checked, it therefore completes SASL, and closes the connection as it opens.
+func (n *connection) refuseLogin(e *auth.LoginError) {
+	if e.Outcome == auth.Refused {
+		n.sendValue(0, amqp10.TypeSASLOutcome.Of(amqp10.Ubyte.Number(saslRefused), amqp10.Binary.Text(e.Detail)))
+		return
+	}
+	n.sendValue(0, amqp10.TypeSASLOutcome.Of(amqp10.Ubyte.Number(saslOK)))
+	if n.exchangeHeader(amqp10.ProtocolHeader) != nil {
+		return
+	}
+	if _, err := n.reader.Next(); err == nil {
+		n.sendOpen()
+		n.sendValue(0, amqp10.TypeClose.Of(encodeError(amqp10.Errorf(amqp10.ConnectionForced, "%s", e.Detail))))
+	}
 }
 
 func (n *connection) exchangeHeader(want string) error {
@@ -141,6 +153,10 @@ func (n *connection) open(id *auth.Identity, mechanism string) error {
 		return amqp10.Errorf(amqp10.InvalidField, "properties: %v", err)
 	}
 	if n.broker, err = n.Open(id, client, vhost, n); err != nil {
+		if broker.AsError(err).Code == broker.Overloaded { // clients retry after no other condition
+			n.CountRefusal()
+			return amqp10.Errorf(amqp10.ConnectionForced, "%s", errorOf(err).Description)
+		}
 		return err
 	}
 	n.reader.MaxFrameSize = maxFrameSize

@@ -47,6 +47,7 @@ type connection struct {
 
 	// The channel's worker owns these fields.
 	consumers consumerSet
+	postponed postponed
 	upgraded  bool // the session uses fsm.LevelMQTTQueues
 
 	statusUpdates sync.Once
@@ -59,8 +60,9 @@ type connection struct {
 }
 
 var (
-	_ frontend.Selector  = (*connection)(nil)
-	_ frontend.Explainer = (*connection)(nil)
+	_ frontend.Selector     = (*connection)(nil)
+	_ frontend.Explainer    = (*connection)(nil)
+	_ frontend.AlarmHandler = (*connection)(nil)
 )
 
 func newConnection(s *Server, c *frontend.Conn) *connection {
@@ -155,6 +157,7 @@ func (n *connection) close(cause error) {
 		_ = n.session.Close() // the client repeats what was not acknowledged
 		done()
 		n.update(n.out.discard)
+		n.update(n.postponed.stop)
 	}
 	switch {
 	case e == nil:
@@ -172,7 +175,8 @@ func (n *connection) close(cause error) {
 	n.Hangup(linger)
 }
 
-// closingError logs and returns why the server closes the connection, or nil if the client does.
+// closingError logs and returns why the server closes the connection, or nil if the client does. It also
+// returns nil for a temporary refusal of CONNECT, because MQTT.js never retries after a CONNACK.
 func (n *connection) closingError(cause error) *mqtt.Error {
 	if cause == errDisconnected {
 		return nil
@@ -197,13 +201,16 @@ func (n *connection) closingError(cause error) *mqtt.Error {
 		} else if e != nil {
 			n.warn("closed MQTT connection after an error", e)
 		}
+		if !n.connected && isTemporary(cause) {
+			return nil
+		}
 		return e
 	}
 	if e.Reason != mqtt.ServerShuttingDown {
 		n.server.warning.Warn(n.server.config.Frontend.Logger, "closed MQTT connection", "peer", n.Peer(), "client", n.client, "reason", e.Text)
 	}
 	if !n.connected {
-		e.Reason = mqtt.ServerUnavailable
+		return nil
 	}
 	return e
 }

@@ -7,7 +7,7 @@
 //
 // Besides the goroutines of package frontend, a connection has one while it has steps to apply; see
 // steps.go. It has another while it waits for a feature level, and one for $SYS topics.
-// Subscriptions change on the channel's worker. The holder calls the connection with its
-// locks held, so connection.mu follows those, and is not held while calling the channel, except for
-// Abort and the counters.
+// Subscriptions change on the channel's worker, where a timer also queues the attempts of postponed.go.
+// The holder calls the connection with its locks held, so connection.mu follows those, and is not held
+// while calling the channel, except for Abort and the counters.
 package mqtt

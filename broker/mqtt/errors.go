@@ -27,8 +27,7 @@ var reasons = map[fsm.Code]mqtt.Reason{
 // errorOf returns what to tell the client about an error, or nil if that is none or the socket's.
 func errorOf(err error) *mqtt.Error {
 	if e, ok := errors.AsType[*auth.LoginError](err); ok {
-		return mqtt.Errorf([...]mqtt.Reason{auth.Refused: mqtt.BadCredentials, auth.Throttled: mqtt.ServerBusy,
-			auth.Unavailable: mqtt.ServerUnavailable}[e.Outcome], "%v", e)
+		return mqtt.Errorf(mqtt.BadCredentials, "%v", e)
 	}
 	if e, ok := errors.AsType[*broker.Error](err); ok {
 		if e.Code == fsm.NotAllowed && strings.HasSuffix(e.Message, fsm.LostMQTTSession) { // ahead of the session's end
@@ -48,8 +47,18 @@ func openError(err error, vhost, user string) error {
 	if missing, forbidden := frontend.VhostRefusal(err, user); missing || forbidden {
 		return mqtt.Errorf(mqtt.BadCredentials, "vhost %.255q does not exist, or user %q has no access to it", vhost, user)
 	}
-	if broker.AsError(err).Code == frontend.Forced {
-		return mqtt.Errorf(mqtt.ServerUnavailable, "%v", err)
-	}
 	return err
+}
+
+func exceedsQuota(err error) bool {
+	e := errorOf(err)
+	return e != nil && e.Reason == mqtt.QuotaExceeded
+}
+
+// isTemporary reports whether the same CONNECT may succeed later, or on another node.
+func isTemporary(err error) bool {
+	if e, ok := errors.AsType[*auth.LoginError](err); ok {
+		return e.Outcome != auth.Refused
+	}
+	return broker.AsError(err).Code >= broker.NotLeader
 }

@@ -152,11 +152,9 @@ func TestNothingIsAcknowledgedBeyondALimit(t *testing.T) {
 
 		p.retain("r/1", "m").retain("r/2", "m").expect("PUBACK 4 0x10, PUBACK 5 0x10")
 		c.api().Must("PUT", "/api/vhost-limits/%2F/max-messages", `{"value":1}`)
-		c.connect("full2").request(mqtt.Filter{Text: "r/#"}, mqtt.Filter{Text: "r/1", QoS: 1}).expect("SUBACK 9 0x97 0x97").because("max-messages")
-		c.api().Must("PUT", "/api/vhost-limits/%2F/max-consumers", `{"value":1}`)
-		p.request(mqtt.Filter{Text: "r/3"}).expect("SUBACK 9 0x97").publish("r/3", 1, "m").expect("PUBACK 6 0x10")
+		c.connect("full2").request(mqtt.Filter{Text: "r/#"}, mqtt.Filter{Text: "r/1", QoS: 1}).expect("SUBACK 9 0x0 0x1").drop()
 		c.api().Must("PUT", "/api/vhost-limits/%2F/max-topology-bytes", `{"value":100}`)
-		p.retain("r/3", "m").retain("r/1", "").expect("PUBACK 7 0x97, PUBACK 8 0x10").because("max-topology-bytes")
+		p.retain("r/3", "m").retain("r/1", "").expect("PUBACK 6 0x97, PUBACK 7 0x10").because("max-topology-bytes")
 		p.post(mqtt.Message{Topic: "r/3", Retain: true, Payload: []byte("m")}).expect("DISCONNECT 0x97, closed")
 	})
 }
@@ -164,18 +162,40 @@ func TestNothingIsAcknowledgedBeyondALimit(t *testing.T) {
 func TestAlarmStopsOnlyPublishes(t *testing.T) {
 	run(t, func(c *cluster) {
 		c.connect("s", persistent).subscribe("t", 2).drop()
-		p := c.connect("p").retain("r", "m").publish("t", 2, "a b")
+		p := c.connect("p").publish("t", 2, "a b")
 		p.receive()
 		c.memory.Store(2 * memoryLimit)
 		c.Await("the alarm", c.Leader().Broker().Blocked)
 		s := c.dial("s", persistent, with(mqtt.ReceiveMaximum, 1), will("m", 0)).expect("CONNACK present, t=a q2 2")
 		s.publish("u", 1, "m").send(mqtt.Packet{Type: mqtt.Pingreq}).answer(mqtt.Pubrec, 2).expect("PINGRESP, PUBREL 2")
 		s.answer(mqtt.Pubcomp, 2).expect("t=b q2 3")
-		p.subscribe("x", 0).request(mqtt.Filter{Text: "r"})
-		pass(5 * time.Second)
-		p.expect("SUBACK 9 0x97").because("alarm")
+		p.subscribe("x", 0)
 		c.memory.Store(0)
 		pass(3 * time.Second)
 		s.expect("PUBACK 1 0x10")
+	})
+}
+
+// Paho ignores a refusal in a SUBACK, and MQTT.js then forgets the subscription.
+func TestSubscriptionBeyondALimitClosesTheConnection(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.api().Must("PUT", "/api/vhost-limits/%2F/max-consumers", `{"value":0}`)
+		c.connect("s", persistent).request(mqtt.Filter{Text: "t"}).expect("DISCONNECT 0x97, closed").because("consumers")
+		c.connect("old", v311).request(mqtt.Filter{Text: "t"}).expect("closed")
+		c.api().Must("DELETE", "/api/vhost-limits/%2F/max-consumers", "")
+		c.connect("p").publish("t", 1, "m").expect("PUBACK 1 0x10")
+		c.dial("s", persistent).expect("CONNACK present").subscribe("t", 0)
+	})
+}
+
+// MQTT.js never connects again after a CONNACK with an error.
+func TestNodeWithoutALeaderSendsNoConnack(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		node := c.Followers()[0]
+		c.Partition(node)
+		k := c.dial("k", on(node))
+		pass(15 * time.Second)
+		k.expect("closed")
+		c.Net.Heal()
 	})
 }

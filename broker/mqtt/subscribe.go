@@ -1,6 +1,7 @@
 package mqtt
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/warrenmq/warren/broker"
@@ -87,6 +88,7 @@ func (n *connection) runBatch(b *filterBatch) error {
 	if err := change(requests); err != nil {
 		return err
 	}
+	n.schedulePostponed()
 	for _, p := range packets {
 		ack, text := mqtt.Packet{Type: answer, ID: p.id}, ""
 		for _, r := range p.filters {
@@ -109,22 +111,17 @@ func (r *filterRequest) subscription() fsm.MQTTSubscription {
 	return fsm.MQTTSubscription{Filter: r.Text, QoS: r.QoS, ID: r.id, NoLocal: r.NoLocal, RetainAsPublished: r.RetainAsPublished}
 }
 
-// refuse records why a subscription has failed. It returns an error that must close the connection.
-func (n *connection) refuse(r *filterRequest, err error) error {
-	e := errorOf(err)
-	if e == nil || e.Reason == mqtt.UnspecifiedError || e.Reason == mqtt.SessionTakenOver {
-		return err
-	}
+// refuse records why a subscription has failed.
+func (n *connection) refuse(r *filterRequest, e *mqtt.Error) {
 	n.warn("refused MQTT subscription", e)
 	r.reason, r.text = e.Reason, e.Text
-	return nil
 }
 
 // admit returns the requests that the leader must decide, and refuses the others.
 func (n *connection) admit(requests []*filterRequest) (admitted []*filterRequest) {
 	s, limit, added := &n.out.subscriptions, n.server.config.MaxSubscriptions, map[string]bool{}
 	for _, r := range requests {
-		var refusal error
+		var refusal *mqtt.Error
 		switch existed := added[r.Text] || s.has(r.Text); {
 		case !topic.ValidFilter(r.Text):
 			refusal = mqtt.Errorf(mqtt.InvalidFilter, "filter %.64q is invalid or longer than %d bytes", r.Text, topic.MaxBytes)
@@ -140,24 +137,51 @@ func (n *connection) admit(requests []*filterRequest) (admitted []*filterRequest
 		if refusal == nil {
 			admitted = append(admitted, r)
 		} else {
-			_ = n.refuse(r, refusal) // none of these closes the connection
+			n.refuse(r, refusal)
 		}
 	}
 	return admitted
 }
 
 func (n *connection) subscribe(requests []*filterRequest) error {
-	size := maxFilters
-	for requests = n.admit(requests); len(requests) > 0; {
+	requests = n.admit(requests)
+	incomplete, err := n.grant(requests)
+	if err != nil {
+		return err
+	}
+	var again []*filterRequest
+	for _, r := range requests {
+		if incomplete[r.Text] { // also its other requests, because the last one sets the options
+			again = append(again, &filterRequest{Filter: r.Filter, id: r.id})
+		}
+	}
+	if _, err = n.grant(again); err != nil {
+		return err
+	}
+	for _, r := range requests {
+		if incomplete[r.Text] {
+			r.reason, r.text, again = again[0].reason, again[0].text, again[1:]
+		}
+	}
+	return nil
+}
+
+// grant adds subscriptions and starts their consumers. It returns the filters that must be repeated
+// without their retained messages. Only a missing permission is reported in the SUBACK. Any other
+// refusal may pass, and closes the connection, because clients subscribe again only after that.
+func (n *connection) grant(requests []*filterRequest) (incomplete map[string]bool, _ error) {
+	incomplete = map[string]bool{}
+	for size := maxFilters; len(requests) > 0; {
 		size = min(size, len(requests))
 		outcomes, err := n.commit(requests[:size], false)
-		if e := errorOf(err); e != nil && e.Reason == mqtt.QuotaExceeded && size > 1 {
+		if exceedsQuota(err) && size > 1 {
 			size /= 2 // the leader may have memory for fewer
 			continue
 		} else if err != nil {
 			outcomes = []error{err}
 		}
 		var unserved []*filterRequest
+		var failure error
 		for i, err := range outcomes {
 			r := requests[i]
 			if r.reason = mqtt.Reason(r.QoS); err == nil {
@@ -165,16 +189,27 @@ func (n *connection) subscribe(requests []*filterRequest) error {
 					unserved = append(unserved, &filterRequest{Filter: r.Filter})
 				}
 			}
-			if err = n.refuse(r, err); err != nil {
-				return err
+			switch e := errorOf(err); {
+			case err == nil && r.sendRetained:
+				delete(n.postponed.filters, r.Text)
+			case err == nil:
+			case r.lacksCapacity(err):
+				n.postpone(r.Text, err)
+				incomplete[r.Text] = true
+			case e != nil && e.Reason == mqtt.NotAuthorized:
+				n.refuse(r, e)
+			case exceedsQuota(err):
+				failure = cmp.Or(failure, err)
+			default:
+				return nil, err
 			}
 		}
-		if err := n.unsubscribe(unserved); err != nil {
-			return err
+		if err := cmp.Or(n.unsubscribe(unserved), failure); err != nil {
+			return nil, err
 		}
 		requests, size = requests[len(outcomes):], min(2*len(outcomes), maxFilters)
 	}
-	return nil
+	return incomplete, nil
 }
 
 func (n *connection) unsubscribe(requests []*filterRequest) (err error) {

@@ -265,7 +265,9 @@ func TestRepeatedSubscribingDoesNotEscapeALengthLimit(t *testing.T) {
 			p.retain(fmt.Sprint(i), "m")
 		}
 		s := c.connect("s").request(slices.Repeat([]mqtt.Filter{all}, 5)...)
-		c.equal(describe(s.receive()[0]), "SUBACK 9 0x1 0x1 0x1 0x1 0x97")
+		c.equal(describe(s.receive()[0]), "SUBACK 9 0x1 0x1 0x1 0x1 0x1")
+		pass(time.Minute)
+		c.equal(c.Leader().Machine().Totals().Messages, 4*600)
 	})
 }
 

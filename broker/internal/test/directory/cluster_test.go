@@ -3,7 +3,9 @@ package directory
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"sync"
 	"testing"
@@ -112,6 +114,9 @@ func (s *site) tryMQTT(user, password string) string {
 		UsernameFlag: true, Username: user, PasswordFlag: true, Password: []byte(password)}).WriteTo(socket)
 	must(s.t, err)
 	answer, err := packets.ReadPacket(socket)
+	if errors.Is(err, io.EOF) {
+		return "closed"
+	}
 	must(s.t, err)
 	return fmt.Sprintf("%#x", answer.Content.(*packets.Connack).ReasonCode)
 }
@@ -132,8 +137,8 @@ func TestEveryProtocolReportsEachOutcome(t *testing.T) {
 			"native":  {s.tryNative, "<nil>", "ACCESS_REFUSED", "LDAP directory is unavailable"},
 			"0-9-1":   {s.try091, "connection.tune", "ACCESS_REFUSED", "CONNECTION_FORCED - the LDAP directory is unavailable"},
 			"go":      {s.tryAMQPGo, "<nil>", "(403)", "the LDAP directory is unavailable"},
-			"1.0":     {s.try10, "<nil>", "code 0x1", "code 0x4"},
-			"mqtt":    {s.tryMQTT, "0x0", "0x86", "0x88"},
+			"1.0":     {s.try10, "<nil>", "code 0x1", "amqp:connection:forced, Description: the LDAP directory is unavailable"},
+			"mqtt":    {s.tryMQTT, "0x0", "0x86", "closed"},
 			"api":     {s.tryHTTP("GET", "/api/queues"), "200", "401", "503"},
 			"console": {s.tryHTTP("POST", "/v1/session"), "200", "401", "503"},
 		} {

@@ -146,8 +146,8 @@ func TestEveryProtocolReportsEachAnswerOfTheService(t *testing.T) {
 		}{
 			"native":  {s.tryNative, "<nil>", "ACCESS_REFUSED", outage, "no leader"},
 			"go":      {s.tryAMQPGo, "<nil>", "(403)", outage, "(320)"},
-			"1.0":     {s.try10, "<nil>", "code 0x1", "code 0x4", outage},
-			"mqtt":    {s.tryMQTT, "0x0", "0x86", "0x88", "0x88"},
+			"1.0":     {s.try10, "<nil>", "code 0x1", outage, outage},
+			"mqtt":    {s.tryMQTT, "0x0", "0x86", "closed", "closed"},
 			"stomp":   {s.trySTOMP, "CONNECTED", "Access refused", outage, outage},
 			"api":     {s.tryHTTP("GET", "/api/queues"), "200", "401", "503", "503"},
 			"console": {s.tryHTTP("POST", "/v1/session"), "200", "401", "503", "200"},

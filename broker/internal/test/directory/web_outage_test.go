@@ -52,7 +52,7 @@ func TestHangingServiceDelaysNoStoredUser(t *testing.T) {
 						_, err := channels[i].QueueDeclare("q", true, false, false, false, nil)
 						expectText(t, "declaration", fmt.Sprint(err), "the authentication service is unavailable")
 					case kind == 1:
-						expectText(t, "MQTT", s.tryMQTT(user, password), "0x88")
+						expectText(t, "MQTT", s.tryMQTT(user, password), "closed")
 					case kind == 2:
 						s.web.Login(user, password).Expect("PUT", "/api/queues/%2F/q", "", 503, "")
 					default:

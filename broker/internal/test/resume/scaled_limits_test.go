@@ -130,14 +130,14 @@ func refusalsAtTheLimit(c *nodetest.Cluster, n *nodetest.Node) []refusedClient {
 		}
 	}
 	return []refusedClient{
-		{"MQTT 5", "reason 0x97", overMQTT(mqtt.V5)},
-		{"MQTT 3.1.1", "reason 0x88", overMQTT(mqtt.V311)},
+		{"MQTT 5", "EOF", overMQTT(mqtt.V5)},
+		{"MQTT 3.1.1", "EOF", overMQTT(mqtt.V311)},
 		{"AMQP 0-9-1", "Exception (506)", func() error {
 			_, err := amqp.Open(c.Dial(n.AMQPAddr()), amqp.Config{Vhost: "/",
 				SASL: []amqp.Authentication{&amqp.PlainAuth{Username: "guest", Password: "guest"}}})
 			return err
 		}},
-		{"AMQP 1.0", "amqp:resource-limit-exceeded", func() error {
+		{"AMQP 1.0", "amqp:connection:forced", func() error {
 			conn, err := amqp10.NewConn(context.Background(), c.Dial(n.AMQPAddr()),
 				&amqp10.ConnOptions{SASLType: amqp10.SASLTypePlain("guest", "guest")})
 			if err != nil {

@@ -32,7 +32,7 @@ func protocolRules() []rule {
 			if strings.EqualFold(e.value, "false") {
 				t.set("mqtt-unauthorized", "drop", e)
 			} else {
-				t.note(e, "Warren keeps the connection open when it refuses a subscription, or an MQTT 5 publish at QoS 1 or 2")
+				t.note(e, "Warren keeps the connection open when it refuses a forbidden subscription, or an MQTT 5 publish at QoS 1 or 2")
 			}
 		}},
 
