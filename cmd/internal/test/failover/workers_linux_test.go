@@ -17,17 +17,31 @@ const (
 
 // framework describes a worker in testdata/clients/workers.
 type framework struct {
-	name, interpreter, file string
-	envelope                string // formats a job's name as the body of its message
-	endsJobs                bool   // kills the running jobs when it loses its connection
+	name        string
+	interpreter string // empty for a compiled program
+	file        string
+	envelope    string // formats a job's name as the body of its message
+	onLoss      lossResponse
 }
 
+// lossResponse is what a worker does when it loses its channel or connection.
+type lossResponse int
+
+const (
+	keepsJobs  lossResponse = iota // recovers, while the running jobs continue
+	reusesTags                     // likewise, but then acknowledges those jobs on the new channel
+	endsJobs                       // recovers, and kills the running jobs
+	exits                          // with an error, as on RabbitMQ
+)
+
 var frameworks = []framework{
-	{"NestJS", "node", "nestjs.mjs", `{"pattern": "job", "data": %q}`, false},
-	{"Rascal", "node", "rascal.mjs", `%q`, false},
-	{"amqp-connection-manager", "node", "connection_manager.mjs", `%q`, false},
-	{"Celery", "python3", "celery_worker.py", `{"task": "job", "id": %[1]q, "args": [%[1]q], "kwargs": {}}`, true},
-	{"aio-pika", "python3", "aio_pika_worker.py", `%q`, false},
+	{"NestJS", "node", "nestjs.mjs", `{"pattern": "job", "data": %q}`, keepsJobs},
+	{"Rascal", "node", "rascal.mjs", `%q`, keepsJobs},
+	{"amqp-connection-manager", "node", "connection_manager.mjs", `%q`, keepsJobs},
+	{"Celery", "python3", "celery_worker.py", `{"task": "job", "id": %[1]q, "args": [%[1]q], "kwargs": {}}`, endsJobs},
+	{"aio-pika", "python3", "aio_pika_worker.py", `%q`, keepsJobs},
+	{"pika", "python3", "pika_worker.py", `%q`, exits},
+	{"amqp091-go", "", "amqp091_go", `%q`, reusesTags},
 }
 
 // workerFault is something that happens to a worker, or to the cluster that it uses.
@@ -52,7 +66,7 @@ var workerFaults = []workerFault{
 }
 
 // Each worker meets each fault on its own cluster. Afterwards, the same process must finish the old
-// jobs and new ones. Only a poison job may make the test restart it.
+// jobs and new ones. The test restarts it only after a poison job, or if its library has no recovery.
 func TestWorkersOnFrameworks(t *testing.T) {
 	for _, fault := range workerFaults {
 		for _, f := range frameworks {
@@ -112,7 +126,7 @@ func finishJobAfterSecondRun(w *worker, c *cluster) {
 	hangJob(w, c)
 	w.awaitQueue("jobs", queueCounts{Consumers: 1})
 	w.release()
-	if !w.endsJobs {
+	if w.onLoss == keepsJobs || w.onLoss == reusesTags {
 		w.awaitEvents("finished stuck", 2)
 	}
 }
@@ -157,6 +171,9 @@ func restartNodesUnderWorker(w *worker, c *cluster) {
 			// Celery ignores a connection that closes before its event loop has started.
 			w.await("the jobs to run again", func() error { return w.hasLogged("started held", runs) })
 		}
+	}
+	if w.onLoss == reusesTags { // each unknown tag closes the channel, which uses an attempt
+		w.setPolicy(`"delivery-limit": 20`)
 	}
 	w.release()
 }

@@ -41,8 +41,7 @@ func (w *worker) prepare(fault workerFault) {
 	const quorum = `{"durable": true, "arguments": {"x-queue-type": "quorum"}}`
 	w.put("queues/%2F/jobs", quorum)
 	w.put("queues/%2F/dead", quorum)
-	w.put("policies/%2F/jobs", `{"pattern": "^jobs$", "apply-to": "queues", "definition":
-		{"dead-letter-exchange": "", "dead-letter-routing-key": "dead", `+fault.policy+`}}`)
+	w.setPolicy(fault.policy)
 
 	w.dir, w.prefetch = w.t.TempDir(), fault.prefetch
 	proctest.Must(w.t, os.WriteFile(w.path("events"), nil, 0o644))
@@ -57,6 +56,11 @@ func (w *worker) prepare(fault workerFault) {
 			w.t.Logf("events:\n%s\noutput of the worker:\n%s", w.read("events"), w.read("output"))
 		}
 	})
+}
+
+func (w *worker) setPolicy(keys string) {
+	w.put("policies/%2F/jobs", `{"pattern": "^jobs$", "apply-to": "queues", "definition":
+		{"dead-letter-exchange": "", "dead-letter-routing-key": "dead", `+keys+`}}`)
 }
 
 func (w *worker) put(path, body string) {
@@ -75,7 +79,11 @@ func (w *worker) read(name string) string {
 
 // start runs the worker in its own process group, which includes Celery's pool.
 func (w *worker) start() {
-	cmd := exec.Command(w.interpreter, filepath.Join(proctest.Env(w.t, "WORKERS_DIR"), w.file))
+	file := filepath.Join(proctest.Env(w.t, "WORKERS_DIR"), w.file)
+	cmd := exec.Command(file)
+	if w.interpreter != "" {
+		cmd = exec.Command(w.interpreter, file)
+	}
 	cmd.Dir, cmd.Stdout, cmd.Stderr = w.dir, w.output, w.output
 	cmd.Env = append(os.Environ(), "BROKER_URLS="+strings.Join(w.urls, ";"), fmt.Sprint("PREFETCH=", w.prefetch),
 		"CELERY_BROKER_URL=", "C_FORCE_ROOT=1")
@@ -124,13 +132,13 @@ func (w *worker) send(names ...string) {
 }
 
 // await polls ok until it returns nil. Meanwhile, an exit of the worker fails the test at once,
-// unless the worker is supervised.
+// unless it is expected. A supervisor would not restart a worker after a status of 0.
 func (w *worker) await(what string, ok func() error) {
 	w.t.Helper()
 	await(w.t, minTimeout, what, func() error {
 		select {
 		case <-w.exited:
-			if !w.supervised {
+			if !w.supervised && w.onLoss != exits || w.cmd.ProcessState.Success() {
 				w.t.Fatalf("the worker exited (%v) while the test waited for %s", w.cmd.ProcessState, what)
 			}
 			w.restarts++
