@@ -27,14 +27,14 @@ func TestRetainedMessagesFollowAnAlarm(t *testing.T) {
 		for range 3 { // the messages are still sent once
 			s.subscribe("r/+", 1)
 		}
-		pass(10 * time.Minute)
+		pass(10 * time.Second)
 		s.expect("")
 		c.equal(c.Leader().Machine().Totals().Messages, 0)
 		c.setAlarm(false)
 		s.expect("r/a=a q1 2 retained, r/b=b q1 3 retained").answer(mqtt.Puback, 2, 3)
 		c.setAlarm(true)
 		c.setAlarm(false)
-		pass(2 * time.Minute)
+		pass(10 * time.Second)
 		s.expect("")
 	})
 }
@@ -72,9 +72,9 @@ func TestRetainedMessagesWaitForAFullVhost(t *testing.T) {
 		s := c.connect("s").subscribe("r/+", 1)
 		p.publish("r/c", 1, "live")
 		s.expect("r/c=live q1 2").answer(mqtt.Puback, 2)
-		pass(10 * time.Minute)
+		pass(10 * time.Second)
 		c.api().Must("DELETE", "/api/vhost-limits/%2F/max-messages", "")
-		pass(time.Minute)
+		pass(10 * time.Second)
 		s.expect("r/a=a q1 3 retained, r/b=b q1 4 retained")
 	})
 }

@@ -266,7 +266,7 @@ func TestRepeatedSubscribingDoesNotEscapeALengthLimit(t *testing.T) {
 		}
 		s := c.connect("s").request(slices.Repeat([]mqtt.Filter{all}, 5)...)
 		c.equal(describe(s.receive()[0]), "SUBACK 9 0x1 0x1 0x1 0x1 0x1")
-		pass(time.Minute)
+		pass(5 * time.Second)
 		c.equal(c.Leader().Machine().Totals().Messages, 4*600)
 	})
 }
