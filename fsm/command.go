@@ -290,6 +290,7 @@ const (
 	MaxEnqueued              = command.MaxEnqueued
 	MaxHashBytes             = command.MaxHashBytes
 	MaxInlineBody            = command.MaxInlineBody
+	RetainedPending          = command.RetainedPending
 	MaxStreamBody            = command.MaxStreamBody
 	MaxMoved                 = command.MaxMoved
 	MaxNameBytes             = command.MaxNameBytes

@@ -67,6 +67,7 @@ const (
 	LevelLogouts          = feature.Logouts
 	LevelTokenSetters     = feature.TokenSetters
 	LevelStreamEntries    = feature.StreamEntries
+	LevelPendingRetained  = feature.PendingRetained
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

@@ -212,7 +212,7 @@ func (s *state) enqueueRetained(parent *queue, x MQTTSubscription, matches *reta
 			q.expectRetained(sizes[i])
 		}
 	}
-	exchange := mqtt.RetainedExchange(x.QoS, x.ID)
+	exchange := mqtt.RetainedExchange(x.QoS, x.Identifier())
 	s.entry.capacityChecked = true
 	for _, m := range matches.list {
 		content := s.newContent(len(m.Body))

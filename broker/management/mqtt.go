@@ -133,7 +133,7 @@ func (c *call) mqttSession(v fsm.VhostInfo, client string) error {
 	}
 	subscriptions := make([]object, len(s.Subscriptions))
 	for i, x := range s.Subscriptions {
-		subscriptions[i] = object{"filter": x.Filter, "qos": int(x.QoS), "identifier": nonzeroOrNull(int64(x.ID)),
+		subscriptions[i] = object{"filter": x.Filter, "qos": int(x.QoS), "identifier": nonzeroOrNull(int64(x.Identifier())),
 			"no_local": x.NoLocal, "retain_as_published": x.RetainAsPublished, "queue": topic.Queue(client, x.Filter)}
 	}
 	o := c.mqttSessionObject(v.Name, &s)

@@ -65,7 +65,7 @@ func (o *outbound) packetOf(d *delivery, repeated bool) (_ mqtt.Packet, ok bool)
 		if retained {
 			ok = true
 		} else if !x.NoLocal || string(origin.Publisher) != o.client {
-			ok, qos, ids = true, max(qos, x.QoS), append(ids, x.ID)
+			ok, qos, ids = true, max(qos, x.QoS), append(ids, x.Identifier())
 			p.Retain = p.Retain || x.RetainAsPublished && origin.Retain
 		}
 	})

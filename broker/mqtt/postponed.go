@@ -12,7 +12,8 @@ import (
 
 // An alarm, or a full vhost or queue, may leave no capacity for the retained messages of a new
 // subscription. Most clients would not subscribe again, so the subscription is granted without them.
-// The connection repeats it later, which sends the messages that are retained by then.
+// The connection repeats it later, which sends the messages that are retained by then. The session marks
+// such a subscription, so that its next connection continues the attempts.
 
 // The pause between attempts doubles within these limits. There are no attempts during an alarm.
 const (
@@ -35,12 +36,35 @@ func (r *filterRequest) lacksCapacity(err error) bool {
 
 // postpone notes that the retained messages of a subscription were refused with err.
 func (n *connection) postpone(filter string, err error) {
-	if n.postponed.filters == nil {
-		n.postponed.filters = map[string]bool{}
-	}
-	n.postponed.filters[filter] = true
+	n.postponed.add(filter)
 	n.server.warning.Warn(n.server.config.Frontend.Logger, "postponed the retained messages of an MQTT subscription",
 		"peer", n.Peer(), "client", n.client, "reason", broker.AsError(err).Message)
+}
+
+func (p *postponed) add(filter string) {
+	if p.filters == nil {
+		p.filters = map[string]bool{}
+	}
+	p.filters[filter] = true
+}
+
+// resumePostponed continues the attempts of the session's earlier connections.
+func (n *connection) resumePostponed() {
+	for _, x := range n.out.subscriptions.current {
+		if x.ID&fsm.RetainedPending != 0 {
+			n.postponed.add(x.Filter)
+		}
+	}
+	n.schedulePostponed()
+}
+
+// stored returns a subscription as its session keeps it.
+func (n *connection) stored(r *filterRequest) fsm.MQTTSubscription {
+	x := r.subscription()
+	if !r.sendRetained && n.postponed.filters[r.Text] && n.server.config.FeatureLevel() >= fsm.LevelPendingRetained {
+		x.ID |= fsm.RetainedPending
+	}
+	return x
 }
 
 // schedulePostponed forgets the filters without a subscription, and starts or stops the timer.
@@ -87,7 +111,7 @@ func (n *connection) sendPostponed() error {
 	for _, filter := range slices.Sorted(maps.Keys(p.filters)) {
 		if at, found := current.Find(filter); found {
 			x := current[at]
-			requests = append(requests, &filterRequest{id: x.ID, sendRetained: true,
+			requests = append(requests, &filterRequest{id: x.Identifier(), sendRetained: true,
 				Filter: mqtt.Filter{Text: filter, QoS: x.QoS, NoLocal: x.NoLocal, RetainAsPublished: x.RetainAsPublished}})
 		}
 	}

@@ -64,6 +64,28 @@ func TestPostponedMessagesSurviveALeaderChange(t *testing.T) {
 	})
 }
 
+func TestPostponedMessagesFollowAResumedSession(t *testing.T) {
+	run(t, func(c *cluster) {
+		persistent := with(mqtt.SessionExpiry, 3600)
+		c.connect("p").retain("r", "m").receive()
+		c.setAlarm(true)
+		s := c.connect("s", persistent).subscribe("r", 0)
+		c.equal(c.Leader().Node().Snapshot(), nil)
+		s.drop()
+		c.setAlarm(false)
+		s = c.dial("s", persistent).expect("CONNACK present")
+		c.connect("p").publish("r", 0, "live")
+		s.expect("r=live")
+		c.equal(len(s.got[0].Properties), 0)
+		pass(2 * time.Second)
+		s.expect("r=m retained").drop()
+
+		s = c.dial("s", persistent).expect("CONNACK present")
+		pass(time.Minute)
+		s.expect("")
+	})
+}
+
 func TestRetainedMessagesWaitForAFullVhost(t *testing.T) {
 	run(t, func(c *cluster) {
 		p := c.connect("p").retain("r/a", "a").retain("r/b", "b")

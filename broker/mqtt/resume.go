@@ -13,7 +13,11 @@ const upgradePoll = time.Second
 func (n *connection) resume(state *fsm.MQTTSessionInfo) error {
 	n.update(func() { n.out.subscriptions = subscriptions{state.Subscriptions, state.Former} })
 	n.upgraded = state.QoS0Queue != "" || n.server.hasQoS0Queues()
-	return n.consumeAll(state.Queue != "", state.QoS0Bytes)
+	if err := n.consumeAll(state.Queue != "", state.QoS0Bytes); err != nil {
+		return err
+	}
+	n.resumePostponed()
+	return nil
 }
 
 // consumeAll starts all missing consumers. If the session has its own queues, it also brings their bound

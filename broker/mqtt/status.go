@@ -63,8 +63,8 @@ func (n *connection) updateStatus(sent [len(statusTopics)]string) {
 
 func (w *writer) sendStatus(name, value string, x *fsm.MQTTSubscription, retain bool) {
 	p := mqtt.Packet{Type: mqtt.Publish, Message: mqtt.Message{Topic: name, Payload: []byte(value), Retain: retain}}
-	if x.ID != 0 {
-		p.Properties = p.Properties.WithUint(mqtt.SubscriptionID, x.ID)
+	if x.Identifier() != 0 {
+		p.Properties = p.Properties.WithUint(mqtt.SubscriptionID, x.Identifier())
 	}
 	if w.fits(&p) && !w.buffer.Full() {
 		w.send(&p)

@@ -240,7 +240,7 @@ func (n *connection) unsubscribe(requests []*filterRequest) (err error) {
 func (n *connection) commit(requests []*filterRequest, unsubscribe bool) (outcomes []error, err error) {
 	c := fsm.ChangeSubscriptions{Unsubscribe: unsubscribe, QoS0Bytes: n.server.config.MaxQoS0Bytes}
 	for _, r := range requests {
-		c.Filters = append(c.Filters, fsm.MQTTFilter{Subscription: r.subscription(), SendRetained: r.sendRetained})
+		c.Filters = append(c.Filters, fsm.MQTTFilter{Subscription: n.stored(r), SendRetained: r.sendRetained})
 	}
 	defer n.takeTurn()()
 	parts, formerKept, err := n.channel.ChangeSubscriptions(n.Context(), c, n.upgraded)
@@ -256,7 +256,7 @@ func (n *connection) commit(requests []*filterRequest, unsubscribe bool) (outcom
 		} else if unsubscribe {
 			removed = append(removed, requests[i].Text)
 		} else {
-			added = append(added, requests[i].subscription())
+			added = append(added, c.Filters[i].Subscription)
 		}
 	}
 	next, replaced := n.out.subscriptions.current.With(added)

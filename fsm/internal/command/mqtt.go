@@ -28,9 +28,16 @@ type MQTTSubscription struct {
 
 	Filter                     string // including any $share/GROUP/
 	QoS                        uint8
-	ID                         uint32 // 0 if the client gave none
+	ID                         uint32 // the Identifier, plus any RetainedPending
 	NoLocal, RetainAsPublished bool
 }
+
+// RetainedPending is a bit of MQTTSubscription.ID, above those of an identifier. It marks a subscription
+// that has yet to get its retained messages, and needs feature.PendingRetained.
+const RetainedPending = 1 << 28
+
+// Identifier returns the number that the client gave the subscription, or 0.
+func (x *MQTTSubscription) Identifier() uint32 { return x.ID &^ RetainedPending }
 
 // ConnectMQTT gives a recorded session the MQTT session of a client ID. It ends the previous owner
 // like ClientGone, and publishes its will if that is due. Repeating it changes nothing.

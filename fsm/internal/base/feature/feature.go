@@ -265,4 +265,7 @@ const (
 	// StreamSegments is the level from which streams keep a segment beyond their retention, if the cluster
 	// has RabbitMQ's defaults.
 	StreamSegments = 29
+	// PendingRetained is the level from which an MQTT session remembers which of its subscriptions have yet
+	// to get their retained messages.
+	PendingRetained = 29
 )

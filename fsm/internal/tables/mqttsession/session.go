@@ -254,7 +254,7 @@ func (s *Session) addSubscriptions() {
 
 // ValidSubscription reports whether a session can have a subscription.
 func ValidSubscription(x command.MQTTSubscription) bool {
-	return topic.ValidFilter(x.Filter) && x.ID < 1<<28 && (x.QoS < 2 || x.QoS == 2 && !topic.IsShared(x.Filter))
+	return topic.ValidFilter(x.Filter) && x.Identifier() < 1<<28 && (x.QoS < 2 || x.QoS == 2 && !topic.IsShared(x.Filter))
 }
 
 // Valid reports whether commands can produce the session.
