@@ -29,8 +29,13 @@ func allocate(f *os.File, size int64) error {
 	}
 }
 
-// SoleHandle tries to take a write lease, which Linux refuses while the file is open elsewhere.
+// SoleHandle tries to take a write lease, which Linux refuses while the file is open elsewhere. On
+// overlayfs, a mapping refers to the underlying file, so the lease does not notice it.
 func (f osFile) SoleHandle() bool {
+	var s unix.Statfs_t
+	if unix.Fstatfs(int(f.Fd()), &s) != nil || uint32(s.Type) == unix.OVERLAYFS_SUPER_MAGIC {
+		return false
+	}
 	if _, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
 		return false
 	}

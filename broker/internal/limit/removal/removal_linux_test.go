@@ -9,11 +9,20 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/warrenmq/warren/broker/internal/limit/removal"
 	"github.com/warrenmq/warren/fsm/store/vfs"
 )
 
-// Each case reaches a real file without the FS, as another program would.
+func isOnOverlayFS(t *testing.T, name string) bool {
+	var s unix.Statfs_t
+	succeed(t, unix.Statfs(name, &s))
+	return uint32(s.Type) == unix.OVERLAYFS_SUPER_MAGIC
+}
+
+// Each case reaches a real file without the FS, as another program would. The step overlayfs of .ci/run
+// repeats the test on that file system.
 func TestReachableFileIsNotTruncated(t *testing.T) {
 	const size = 4 * mib
 	wantFile := func(t *testing.T, name string) {
@@ -70,7 +79,7 @@ func TestReachableFileIsNotTruncated(t *testing.T) {
 				defer files.Close(t.Context())
 				succeed(t, files.RemoveAll(data+"/old"))
 				time.Sleep(time.Second)
-				if got, want := truncated.Load(), check == nil; got != want {
+				if got, want := truncated.Load(), check == nil && !isOnOverlayFS(t, data); got != want {
 					t.Errorf("truncated = %v, want %v", got, want)
 				}
 				if left, _ := os.ReadDir(data + "/removed"); len(left) > 0 || files.Waiting() > 0 {
