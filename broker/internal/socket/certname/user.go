@@ -2,7 +2,6 @@ package certname
 
 import (
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/asn1"
 	"net/url"
 	"strings"
@@ -11,7 +10,7 @@ import (
 // User is the login name in a certificate. The zero value means that there is none.
 type User struct {
 	Name   string
-	Former string // the spelling of Go's libraries, under which a user may exist; may be ""
+	Former string // Warren's first spelling, under which a user may exist; may be ""
 }
 
 // Func returns the user in a certificate. index selects among alternative names of one type.
@@ -30,11 +29,7 @@ func CommonName(c *x509.Certificate, _ int) User {
 
 // DistinguishedName returns the whole subject.
 func DistinguishedName(c *x509.Certificate, _ int) User {
-	var name pkix.RDNSequence // pkix.Name reorders attributes and drops repeated common names
-	if _, err := asn1.Unmarshal(c.RawSubject, &name); err != nil {
-		return User{}
-	}
-	return User{Format(c.RawSubject), name.String()}
+	return User{Format(c.RawSubject), formatRFC2253(c.RawSubject)}
 }
 
 // The types of GeneralName in RFC 5280.

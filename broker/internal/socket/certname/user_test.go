@@ -49,6 +49,7 @@ func FuzzNames(f *testing.F) {
 	f.Add([]byte("0\x0a\xa0\x08\x06\x01\x2b\xa0\x03\x0c\x01a"))
 	f.Fuzz(func(t *testing.T, der []byte) {
 		OtherName(&x509.Certificate{Extensions: []pkix.Extension{{Id: asn1.ObjectIdentifier{2, 5, 29, 17}, Value: der}}}, 0)
+		formatRFC2253(der)
 		if name := Format(der); strings.ContainsFunc(name, func(r rune) bool { return r < ' ' || r >= '~' }) {
 			t.Errorf("%q is not escaped", name)
 		}

@@ -76,6 +76,8 @@ var subjects = []struct {
 		user: "EMAILADDRESS=ops@example.com,CN=h1,O=Example,C=CH"},
 	{subject: pkix.RDNSequence{attribute(domain, ia5, "com"), attribute(domain, ia5, "example"), at(11, utf8, "People"), attribute(uid, utf8, "ann")},
 		user: "UID=ann,OU=People,DC=example,DC=com"},
+	{subject: pkix.RDNSequence{attribute(domain, ia5, "com"), attribute(uid, utf8, "bob")},
+		user: "0.9.2342.19200300.100.1.1=#1303626f62,0.9.2342.19200300.100.1.25=#1303636f6d", rabbit: "UID=bob,DC=com"},
 	{subject: pkix.RDNSequence{at(4, utf8, "a"), at(42, utf8, "b"), at(43, utf8, "c"), at(44, utf8, "d"), at(12, utf8, "e"),
 		at(65, utf8, "f"), at(5, printable, "1"), at(7, utf8, "g"), at(8, utf8, "h")},
 		user: "ST=h,L=g,SERIALNUMBER=1,PSEUDONYM=f,TITLE=e,GENERATIONQUALIFIER=d,INITIALS=c,GIVENNAME=b,SN=a"},
