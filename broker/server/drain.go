@@ -37,6 +37,10 @@ type messagingGate struct {
 	awaitsReady atomic.Bool // see Config.ListenWhenReady
 	drained     atomic.Bool
 	failed      chan error // capacity 1; receives why a port did not open once the node was ready
+
+	// handingOver has capacity 1, and is full while the drained node transfers its leadership. A second
+	// transfer at the same time would fail. It does not depend on mu.
+	handingOver chan struct{}
 }
 
 func (g *messagingGate) isOpen() bool { return g.whyClosed() == nil }
@@ -112,7 +116,7 @@ func (s *Server) Drain(ctx context.Context) error {
 	g.drained.Store(true)
 	err := s.ports.setMessaging(false)
 	if len(s.node.Voters()) > 1 {
-		if failed := s.broker.HandOver(cluster.WithTransferReason(ctx, "drain")); failed != nil {
+		if failed := s.handOverDrained(ctx, s.broker.HandOver); failed != nil {
 			err = errors.Join(err, fmt.Errorf("the ports are closed, but the node is still the leader: %w", failed))
 		}
 	}
@@ -128,6 +132,21 @@ func (s *Server) Drain(ctx context.Context) error {
 			time.Sleep(portPollInterval)
 		}
 		l.CloseConnections()
+	}
+	return err
+}
+
+// handOverDrained calls transfer after any earlier call has ended. It succeeds if the node no longer leads.
+func (s *Server) handOverDrained(ctx context.Context, transfer func(context.Context) error) (err error) {
+	select {
+	case s.ports.gate.handingOver <- struct{}{}:
+		err = transfer(cluster.WithTransferReason(ctx, "drain"))
+		<-s.ports.gate.handingOver
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if !s.node.Leadership().Local {
+		return nil
 	}
 	return err
 }
@@ -153,10 +172,11 @@ func (s *Server) handOverToUndrained(ctx context.Context) {
 	asking, cancel := context.WithTimeout(ctx, drainedLeaderInterval)
 	defer cancel()
 	reports := nodeinfo.Collect(asking, s.node)
-	ctx, cancel = context.WithTimeout(cluster.WithTransferReason(ctx, "drain"), s.config.CloseWithin)
+	ctx, cancel = context.WithTimeout(ctx, s.config.CloseWithin)
 	defer cancel()
 	for _, id := range slices.Sorted(maps.Keys(reports)) {
-		if !reports[id].Drained && s.broker.HandOverTo(ctx, id) == nil {
+		transfer := func(ctx context.Context) error { return s.broker.HandOverTo(ctx, id) }
+		if !reports[id].Drained && s.handOverDrained(ctx, transfer) == nil {
 			return
 		}
 	}

@@ -2,6 +2,8 @@ package server_test
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -73,6 +75,28 @@ func TestDrainClosesMessagingPortsAndKeepsTheVote(t *testing.T) {
 		conn, err = r.amqp(n.AMQPAddr())
 		succeed(t, err)
 		roundTrip(t, conn)
+	})
+}
+
+// A drained node also hands over its leadership on a timer of two seconds. The drains start at moments
+// that cover that period, closer together than a transfer is long.
+func TestDrainOfTheLeaderSucceedsAtAnyMoment(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
+		const period, latency = 2 * time.Second, 20 * time.Millisecond
+		nodes := nodetest.Start(t, 3)
+		nodes.AwaitFeatureLevel()
+		nodes.Net.Delay(latency)
+		for offset := time.Duration(0); offset < period; offset += 2 * latency {
+			synctest.Sleep(time.Until(time.Now().Truncate(period).Add(2*period + offset)))
+			n := nodes.Leader()
+			if err := n.Drain(t.Context()); err != nil {
+				t.Errorf("the drain at %v: %v", offset, err)
+			}
+			if nodes.Leader() == n {
+				t.Errorf("the node still leads after the drain at %v", offset)
+			}
+			succeed(t, n.Revive())
+		}
 	})
 }
 

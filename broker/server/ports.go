@@ -54,7 +54,7 @@ func (s *Server) openPorts() error {
 	if store == nil && s.config.STOMP.TLSAddr != "" {
 		return errors.New("--stomps-addr: needs TLS for clients, which is off; see --tls-cert and --client-tls")
 	}
-	p.certificates, p.gate.failed = store, make(chan error, 1)
+	p.certificates, p.gate.failed, p.gate.handingOver = store, make(chan error, 1), make(chan struct{}, 1)
 	p.gate.awaitsReady.Store(s.config.ListenWhenReady)
 	if store != nil {
 		p.secure = listener.NewTLS(store, c.ClientCerts == ClientCertsRequired, c.user)
