@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/auth/permit"
 	"github.com/warrenmq/warren/broker/internal/internode/repair"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/backupfile"
@@ -18,8 +17,6 @@ const (
 	// maxBackups limits the concurrent backups of one node. Each keeps the messages of its state in
 	// memory and on disk, even after they have been consumed.
 	maxBackups = 2
-	// backupCatchUpTimeout limits the wait until this node has applied everything confirmed so far.
-	backupCatchUpTimeout = 5 * time.Second
 	// Clients wait 10 s for the first byte of a backup, and a minute for each further one.
 	backupFirstByte, backupNextByte = 2 * time.Second, 30 * time.Second
 )
@@ -68,19 +65,8 @@ func (b *Broker) Backup(ctx context.Context, id *auth.Identity, client Client, w
 	return err
 }
 
-// permitBackup waits until this node's state is current, and checks the user against that state.
 func (b *Broker) permitBackup(ctx context.Context, id *auth.Identity) error {
-	ctx, cancel := context.WithTimeout(ctx, backupCatchUpTimeout)
-	defer cancel()
-	if b.node.Barrier(ctx) != nil {
-		return errorf(NoLeader, "NO_LEADER - this node has no leader or has not caught up with it; "+
-			"a backup needs a majority of the nodes")
-	}
-	user, err := b.control.verifiedPrincipal(id)
-	if err != nil {
-		return err
-	}
-	return permit.Require(user, auth.Administrator)
+	return b.permitOnAnyNode(ctx, id, "a backup")
 }
 
 // contextWriter fails with the context's cause once the context has ended.

@@ -1,9 +1,12 @@
 package broker
 
 import (
+	"context"
 	"log/slog"
+	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
+	"github.com/warrenmq/warren/broker/internal/auth/permit"
 )
 
 // Operate opens a session for an operator's requests. The session does not count as a connection:
@@ -40,6 +43,37 @@ func (s *Session) PermitExchange(p auth.Permission, name string) error {
 // describes it and must not contain secrets.
 func (b *Broker) AuditRefusal(id *auth.Identity, client Client, request string, err error) {
 	b.control.audit.Action("request.refused", actorOf(id, client), err, slog.String("request", request))
+}
+
+// ChangeNodeAs calls change for an administrator, and audits it as action. It is for changes to this
+// node alone, which need not be the leader.
+func (b *Broker) ChangeNodeAs(ctx context.Context, id *auth.Identity, client Client, action string,
+	change func() error) error {
+	err := b.permitOnAnyNode(ctx, id, "this request")
+	if err == nil {
+		err = change()
+	}
+	b.control.audit.Action(action, actorOf(id, client), err, slog.String("name", b.node.Self().NodeID))
+	return err
+}
+
+// permitCatchUpTimeout limits the wait until this node has applied everything confirmed so far.
+const permitCatchUpTimeout = 5 * time.Second
+
+// permitOnAnyNode waits until this node's state is current, and checks that the user is an administrator
+// in that state. request names the request in an error.
+func (b *Broker) permitOnAnyNode(ctx context.Context, id *auth.Identity, request string) error {
+	ctx, cancel := context.WithTimeout(ctx, permitCatchUpTimeout)
+	defer cancel()
+	if b.node.Barrier(ctx) != nil {
+		return errorf(NoLeader, "NO_LEADER - this node has no leader or has not caught up with it; "+
+			"%s needs a majority of the nodes", request)
+	}
+	user, err := b.control.verifiedPrincipal(id)
+	if err != nil {
+		return err
+	}
+	return permit.Require(user, auth.Administrator)
 }
 
 func actorOf(id *auth.Identity, c Client) auth.Actor {

@@ -12,6 +12,8 @@ func clusterRoutes() []route {
 		{get, "nodes", seeNodes, (*call).nodes},
 		{get, "nodes/{node}", seeNodes, (*call).node},
 		{get, "nodes/{node}/memory", seeNodes, (*call).nodeMemory},
+		{put, drainPattern, changeNode, singleOptions.guard((*call).drainNode)},
+		{put, revivePattern, changeNode, singleOptions.guard((*call).reviveNode)},
 		{get, "aliveness-test/{vhost}", useAlivenessQueue, (*call).aliveness},
 		{post, "exchanges/{vhost}/{exchange}/publish", publishToExchange, (*call).publish},
 

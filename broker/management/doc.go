@@ -7,8 +7,8 @@
 // route requires. Handlers read through a broker.Inspection and write through a broker.Session,
 // which decide what the user may see and do.
 //
-// The handler works on the local broker, so apart from health checks it can only answer on the
-// leader; package relay forwards requests from the other nodes. A destructive request with an
+// The handler works on the local broker, so apart from the paths that Local names it can only answer on
+// the leader; package relay forwards requests from the other nodes. A destructive request with an
 // unknown option is rejected before it has any effect.
 //
 // The package has no goroutine that outlives a request.

@@ -13,7 +13,7 @@ import (
 // being forwarded to the leader.
 func Local(escapedPath string) bool {
 	return strings.HasPrefix(escapedPath, "/api/health/checks/") ||
-		strings.HasPrefix(escapedPath, "/api/healthchecks/") || escapedPath == adminScriptPath ||
+		strings.HasPrefix(escapedPath, "/api/healthchecks/") || escapedPath == adminScriptPath || isNodeChange(escapedPath) ||
 		strings.TrimSuffix(escapedPath, "/") == "/api/backup" || strings.TrimSuffix(escapedPath, "/") == "/api/log"
 }
 

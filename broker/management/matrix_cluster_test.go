@@ -7,6 +7,9 @@ func healthEntry(pattern, path string) entry {
 var clusterEntries = []entry{
 	read("confirm-latency", "confirm-latency", monitors, "samples"),
 	read("nodes/{}/memory", "nodes/warren@n2/memory", monitors, "heap_objects"),
+	// The matrix sends the same path to two nodes, so it names neither.
+	{route: "PUT nodes/{}/drain", path: "nodes/n9/drain", allowed: administers, status: 421},
+	{route: "PUT nodes/{}/revive", path: "nodes/n9/revive", allowed: administers, status: 421},
 	{route: "POST exchanges/{}/{}/publish", path: "exchanges/vhome/vhome-x/publish", body: message("", "{}"),
 		allowed: may("w"), status: 200, prepare: func(*matrix) {}, shows: `"routed":true`},
 

@@ -3,6 +3,7 @@ package management
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"runtime"
 	"slices"
@@ -31,6 +32,8 @@ type Node struct {
 	Others       func(context.Context) map[string]nodeinfo.Report // reports of running members, by node ID
 	Ready        func(context.Context) error                      // nil if the node can serve clients
 	Certificates func() []nodeinfo.Certificate
+	Drain        func(context.Context) error
+	Revive       func() error
 	MaxMessage   uint64 // limit on the bytes of a published body, besides the request's; 0 for none
 	// Summaries returns the samples that this node has from any leader, oldest first. It may be nil.
 	Summaries func(from, to time.Time) []broker.TrafficSummary
@@ -50,6 +53,8 @@ func bareNode(b *broker.Broker) Node {
 		Others:       func(context.Context) map[string]nodeinfo.Report { return map[string]nodeinfo.Report{} },
 		Ready:        func(context.Context) error { return leaderKnown(b) },
 		Certificates: func() []nodeinfo.Certificate { return nil },
+		Drain:        func(context.Context) error { return errors.ErrUnsupported },
+		Revive:       func() error { return errors.ErrUnsupported },
 	}
 }
 

@@ -47,7 +47,7 @@ func (s *Server) managedNode() management.Node {
 	return management.Node{Listeners: fixed, Report: report, Ready: s.ready, Certificates: s.certificates,
 		Others:     func(ctx context.Context) map[string]nodeinfo.Report { return nodeinfo.Collect(ctx, s.node) },
 		Sessions:   sessioninfo.New(s.node, s.amqp.amqp10.Sessions).Fetch,
-		MaxMessage: s.config.AMQP.MaxMessage, Summaries: s.summaries.Between}
+		MaxMessage: s.config.AMQP.MaxMessage, Summaries: s.summaries.Between, Drain: s.Drain, Revive: s.Revive}
 }
 
 // figures returns the numbers that the process cannot measure by itself.

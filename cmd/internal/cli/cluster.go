@@ -22,6 +22,8 @@ type cluster struct {
 	Remove clusterRemove `cmd:"" help:"Permanently remove a failed node from the cluster and its quorum."`
 
 	TransferLeader clusterTransferLeader `cmd:"" help:"Make another node the leader, without losing messages. AMQP clients stay connected, and native clients reconnect."`
+	Drain          clusterDrain          `cmd:"" help:"Move a node's clients and leadership to the other nodes. It closes its ports for AMQP, MQTT, STOMP and streams, and keeps voting."`
+	Revive         clusterRevive         `cmd:"" help:"Open the ports of a drained node again."`
 	PrepareStop    clusterPrepareStop    `cmd:"" help:"Wait until the cluster keeps its majority without the node on this host. Run it just before you stop that node."`
 
 	Local clusterLocal `cmd:"" help:"Run a three-node cluster on this host until Ctrl-C. Its data is kept for the next run."`

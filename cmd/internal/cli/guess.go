@@ -14,7 +14,7 @@ const maxCommandWords = 3
 var otherNames = map[string]string{
 	"cluster status":              "status overview show_overview info nodes list_nodes cluster_nodes quorum_status alarms list_feature_flags",
 	"cluster remove":              "forget_cluster_node remove_node",
-	"cluster transfer-leader":     "drain rebalance",
+	"cluster transfer-leader":     "rebalance",
 	"health":                      "ping await_startup await_online_nodes node_health_check health_check healthcheck is_running check_running check_port_connectivity check_alarms check_local_alarms",
 	"doctor":                      "report diagnostics environment",
 	"serve":                       "start start_app run server",
