@@ -23,7 +23,7 @@ var (
 )
 
 func TestLeaderKillAndRollingRestartBehindHAProxy(t *testing.T) {
-	nodes, balancer := startBehindHAProxy(t)
+	nodes, balancer := startBehindHAProxy(t, "roundrobin")
 	var env *stream.Environment
 	waiting.Eventually(t, func() (err error) { env, err = dial(balancer); return err })
 	defer env.Close()
@@ -55,12 +55,12 @@ func TestLeaderKillAndRollingRestartBehindHAProxy(t *testing.T) {
 }
 
 // startBehindHAProxy starts three nodes that advertise the balancer, and returns its address.
-func startBehindHAProxy(t *testing.T) (proctest.Cluster, string) {
+func startBehindHAProxy(t *testing.T, algorithm string) (proctest.Cluster, string) {
 	addresses, err := loopback.Addresses(4)
 	must(t, err)
 	balancer := addresses[3]
 	nodes := proctest.New(t, proctest.Binary(t), 3, "--advertise-stream", balancer, "--disk-timeout", "1m")
-	config := "listen stream\n bind " + balancer + "\n balance roundrobin\n option redispatch 1\n" +
+	config := "listen stream\n bind " + balancer + "\n balance " + algorithm + "\n option redispatch 1\n" +
 		" timeout connect 10s\n timeout client 5m\n timeout server 5m\n"
 	for i, p := range nodes.Processes() {
 		p.Args = append(p.Args, "--stream-addr", addresses[i])
