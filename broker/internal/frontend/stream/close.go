@@ -40,10 +40,12 @@ func (n *connection) close(cause error, last *frame.Request) {
 	if r != nil {
 		n.reportClose(r)
 	}
+	linger := lingerTimeout
 	if r != nil && n.channel != nil && !asked && !errors.Is(cause, frame.ErrTooLarge) {
 		n.readLastOffsets(arrivedTimeout)
 		n.CloseOutput()
 		n.readLastOffsets(lingerTimeout)
+		linger = 0
 	}
 	if n.session != nil {
 		_ = n.session.Close() // or else a leader cleans up
@@ -51,7 +53,7 @@ func (n *connection) close(cause error, last *frame.Request) {
 	if asked && r == nil {
 		n.answer(last, frame.OK, nil)
 	}
-	n.Hangup(lingerTimeout)
+	n.Hangup(linger)
 }
 
 func (n *connection) reportClose(r *refusal) {
