@@ -24,10 +24,11 @@ type Client struct {
 	streams *Streams
 	session Session
 
-	reading chan struct{} // has an element during a read, so that the next one sees the output of the last
-	asking  chan struct{} // has an element while the leader is asked
-	asked   atomic.Uint64 // number of questions
-	proof   atomic.Pointer[proof]
+	reading  chan struct{} // has an element during a read, so that the next one sees the output of the last
+	asking   chan struct{} // has an element while the leader is asked
+	asked    atomic.Uint64 // number of questions
+	proof    atomic.Pointer[proof]
+	renewing atomic.Bool
 }
 
 // Session holds the dependencies of a Client.
@@ -35,6 +36,7 @@ type Session struct {
 	ID     fsm.Session
 	Vhost  string
 	Budget *connio.Budget // covers the reads
+	Go     func(func())   // starts a goroutine that the connection waits for
 	// Check has the leader confirm its leadership, after its earlier messages to the session. If access may
 	// have changed, the leader first applies every entry that any node has applied, and checks each
 	// subscription that exists at the call. Check ends the context of those that may not continue.
@@ -82,4 +84,15 @@ func (c *Client) prove(ctx context.Context) error {
 	}
 	c.proof.Store(next)
 	return nil
+}
+
+// renewLease asks the leader in the background once half of the lease has passed, so that a member that
+// keeps reading never waits.
+func (c *Client) renewLease(ctx context.Context) {
+	if time.Since(c.proof.Load().asked) > memberLease/2 && !c.renewing.Swap(true) {
+		c.session.Go(func() {
+			defer c.renewing.Store(false)
+			_ = c.prove(ctx) // the member asks again when the lease ends
+		})
+	}
 }

@@ -177,6 +177,8 @@ func (r *Reader) step(ctx context.Context) (w wait, err error) {
 			return wait{}, err
 		}
 		proven = end
+	} else if r.member {
+		r.client.renewLease(ctx)
 	}
 	if !plan.Replay { // the reads of live readers have no limit in common
 		plan.Bytes = chunkBytes

@@ -8,7 +8,8 @@
 //
 // The reader handles each request before it reads the next frame. It passes publishes to the worker of
 // the connection's only channel, so that it still reads credit while they are blocked. Each subscription
-// has a goroutine. Others exist while offsets are being stored, and while streams are being dropped.
+// has a goroutine. Others exist while offsets are being stored, while streams are being dropped, and while
+// a group's member renews its lease.
 //
 // connection.turn serializes requests with the dropping of streams, and is held while waiting for the
 // leader. connection.mu is taken by callbacks of the holder, and precedes only the output buffer's lock.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/warrenmq/warren/broker/internal/format/streamarg"
 	"github.com/warrenmq/warren/broker/internal/frontend/stream/frame"
+	"github.com/warrenmq/warren/broker/internal/test/nodetest"
 	"github.com/warrenmq/warren/broker/internal/test/streamtest"
 )
 
@@ -79,6 +80,26 @@ func TestDisplacedMemberCanBeNextAgain(t *testing.T) {
 		a.expect()
 		a.AnswerUpdate(update, first)
 		a.expect("active 0 true")
+	})
+}
+
+// A member renews its lease while it reads, and not only once that has expired.
+func TestBusyMemberNeverWaitsForTheLeader(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		p := c.connect(c.Leader())
+		c.ok(p.DeclarePublisher(0, "", "s"))
+		a.join("s")
+		a.AnswerUpdate(a.awaitUpdate(true), first)
+		for i := range uint64(20) {
+			pass(50 * time.Millisecond)
+			p.Publish(0, entries(i, "m")...)
+			p.next()
+			confirmed := time.Now()
+			a.receive(1)
+			if time.Since(confirmed) > 3*nodetest.Latency {
+				c.Fatalf("message %d arrived %v of virtual time after its confirm", i, time.Since(confirmed))
+			}
+		}
 	})
 }
 

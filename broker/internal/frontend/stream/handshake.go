@@ -156,7 +156,7 @@ func (n *connection) open(r *frame.Request) (err error) {
 	}
 	n.offsets.start(n.Conn, n.channel, n.offsetLacksStream)
 	n.readers = n.server.config.Streams.NewClient(replica.Session{ID: n.channel.SessionID(), Vhost: n.session.Vhost(),
-		Budget: connio.BudgetOf(n.Out), Check: n.checkSubscriptions})
+		Budget: connio.BudgetOf(n.Out), Go: n.Go, Check: n.checkSubscriptions})
 	if n.client.Heartbeat > 0 {
 		connio.AllowSlowReader(n.Out)
 	}
