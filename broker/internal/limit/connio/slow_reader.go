@@ -26,14 +26,14 @@ func (o *Outgoing) beginChunk() {
 	_ = o.conn.SetWriteDeadline(deadline)
 }
 
-// checkSlowWrite fails a write that has taken writeTimeout, once its memory is needed. A full buffer also
-// keeps the connection from reading heartbeats.
+// checkSlowWrite fails a write that has taken writeTimeout, once its memory is needed: slow readers leave
+// half of the budget to the others. A full buffer also keeps the connection from reading heartbeats.
 func (o *Outgoing) checkSlowWrite() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch b := o.budget; {
 	case o.writeBegan.IsZero() || time.Since(o.writeBegan) < writeTimeout:
-	case o.waiting() >= MaxBuffered, b != nil && b.Used() >= b.limit,
+	case o.waiting() >= MaxBuffered, b != nil && b.Used() >= b.limit/2,
 		len(o.large) > 0 && b.pool().Contended(int64(o.large[0].body)):
 		_ = o.conn.SetWriteDeadline(o.writeBegan)
 	default:
