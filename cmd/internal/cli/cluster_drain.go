@@ -55,9 +55,8 @@ func (t *nodeTarget) change(ctx context.Context, std Streams, verb, done string)
 }
 
 func (t *nodeTarget) put(ctx context.Context, address, path string) error {
-	one := t.adminTarget
-	one.HTTP = []string{address}
-	api, err := one.admin(ctx)
+	t.HTTP = []string{address}
+	api, err := t.admin(ctx)
 	if err != nil {
 		return err
 	}
