@@ -27,8 +27,7 @@ func streamRules() []rule {
 	}
 }
 
-// streamListeners opens the plugin's ports. The advertised addresses are set even without the plugin,
-// which may be enabled while the node runs.
+// streamListeners opens the plugin's ports.
 func (t *translator) streamListeners() {
 	listen := func(protocol, tlsPrefix, key string, defaults ...entry) {
 		ports, groups := t.ports, t.tlsGroups
@@ -40,9 +39,17 @@ func (t *translator) streamListeners() {
 		listen("stream", "", "stream.listeners.tcp", entry{value: "5552"})
 		listen("streams", "ssl_options.", "stream.listeners.ssl")
 	}
-	host := t.advertisedHost("stream.advertised_host")
+}
+
+// streamAddresses sets the advertised addresses, even without the plugin, which may be enabled while the
+// node runs. It follows cluster, which may complete the node's name.
+func (t *translator) streamAddresses() {
+	host, self := t.advertisedHost("stream.advertised_host"), NodeName(t.site.NodeName())
+	if t.Cluster != nil {
+		self = t.Cluster.Self
+	}
 	if host.value == "" && t.target == RabbitMQServer && t.site.env["WARREN_ADVERTISE"] == "" {
-		host = entry{where: "RABBITMQ_NODENAME", value: NodeName(t.site.NodeName()).Host()}
+		host = entry{where: "RABBITMQ_NODENAME", value: self.Host()}
 	}
 	t.advertise("advertise-stream", host, t.advertisedPort("stream.advertised_port"))
 	t.advertise("advertise-streams", cmp.Or(t.advertisedHost("stream.advertised_tls_host"), host), t.advertisedPort("stream.advertised_tls_port"))

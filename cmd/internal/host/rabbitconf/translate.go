@@ -107,6 +107,7 @@ func (c *Config) Translate(target Target, plugins []string, memory uint64) Trans
 	t.defaultUser()
 	t.vhostDefaults()
 	t.cluster()
+	t.streamAddresses()
 	t.watermarks()
 	for i, n := range t.Notes {
 		t.Notes[i].Fatal = n.Fatal && !t.isOptionalArgument(n.Where)
