@@ -65,6 +65,7 @@ type Cluster struct {
 	nativeOnly bool      // makes Run start no AMQP clients
 	mqtt       bool      // makes Run start MQTT clients beside the AMQP clients
 	stream     bool      // does the same for the stream protocol
+	alarms     bool      // the faults raise alarms
 	traced     int       // the number of nodes on which a test runs traces: 0, 1 or Nodes
 	events     io.Writer // if not nil, receives the event log of the history of Run
 

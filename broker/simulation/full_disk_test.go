@@ -33,6 +33,7 @@ func TestFullDisks(t *testing.T) {
 		for _, m := range c.machines {
 			full[m.name] = new(atomic.Bool)
 		}
+		c.alarms = true
 		c.Configure = func(s *server.Config) {
 			s.MinDiskFree, s.Cluster.Files = minDiskFree, measuredFiles{s.Cluster.Files, full[s.Cluster.NodeID]}
 		}

@@ -23,7 +23,7 @@ type mqttReport struct {
 // startMQTT starts the clients. It returns nil after recording a violation if that fails.
 func startMQTT(c *Cluster, h *history.History, seed uint64) *mqttcheck.Workload {
 	w, err := mqttcheck.Start(context.Background(), mqttcheck.Config{Nodes: Nodes, User: "guest", Password: "guest",
-		Seed: seed, History: h, Pace: mqttPace, Patience: amqpPatience,
+		Seed: seed, History: h, Pace: mqttPace, Patience: amqpPatience, Alarms: c.alarms,
 		Dial: func(ctx context.Context, client string, i int) (net.Conn, error) {
 			return c.Net.Attach(client).Dial(ctx, c.machines[i].name+mqttPort)
 		}})

@@ -157,12 +157,13 @@ type view struct {
 	ledger       *ledger
 	client       string
 	before, last map[string]int // by topic: the number acknowledged before subscribing, and the last seen
+	mayWait      bool           // its retained messages may be postponed, and so follow later ones
 }
 
 func (l *ledger) newView(client string) *view {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return &view{l, client, maps.Clone(l.retained), map[string]int{}}
+	return &view{ledger: l, client: client, before: maps.Clone(l.retained), last: map[string]int{}}
 }
 
 func (v *view) delivered(got *mqtt.Message) {
@@ -174,15 +175,24 @@ func (v *view) delivered(got *mqtt.Message) {
 		return
 	}
 	before, last := v.before[m.Topic], v.last[m.Topic]
-	ok := m.number == last+1 && m.number > before
+	ok := (m.number == last+1 || v.mayWait && last == 0) && m.number > before
 	if got.Retain {
-		ok = last == 0 && m.number >= before
+		ok = (last == 0 || v.mayWait && m.number == last) && m.number >= before
 		l.result.Retained++
 	}
 	if v.last[m.Topic] = m.number; !ok {
 		l.violation("MQTT client %s got %s with RETAIN %t after number %d; number %d was retained before it subscribed",
 			v.client, m.Payload, got.Retain, last, before)
 	}
+}
+
+func (v *view) isComplete() bool {
+	for topic := range v.before {
+		if v.last[topic] == 0 {
+			return false
+		}
+	}
+	return true
 }
 
 func (v *view) checkComplete() {

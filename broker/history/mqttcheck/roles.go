@@ -111,8 +111,8 @@ func (w *Workload) visit(r *rand.Rand) {
 			return
 		}
 		view := w.ledger.newView(c.id)
-		c.onMessage = view.delivered
-		if c.subscribe(statePrefix+"+", inbox(c.id)) && c.flush() {
+		c.onMessage, view.mayWait = view.delivered, w.Alarms
+		if c.subscribe(statePrefix+"+", inbox(c.id)) && c.flush() && (!view.mayWait || c.await(view.isComplete)) {
 			view.checkComplete()
 		}
 		for stay := time.After(max(4*w.Pace, time.Second)); c.conn != nil; {

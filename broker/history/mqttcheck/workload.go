@@ -31,6 +31,7 @@ type Config struct {
 	History        *history.History // receives notes and violations
 	Pace           time.Duration    // the mean time between a client's publishes
 	Patience       time.Duration    // limits every wait for the broker
+	Alarms         bool             // alarms may postpone the retained messages of a subscription
 }
 
 // Counts holds the number of checked events of each kind.

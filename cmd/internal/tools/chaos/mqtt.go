@@ -18,7 +18,7 @@ func (r *run) startMQTT(ctx context.Context) (*mqttcheck.Workload, error) {
 	}
 	user, password := r.cluster.access.Credentials()
 	pace := min(max(50/r.Rate, 0.005), 0.25) // seconds; 50 ms at the default rate
-	return mqttcheck.Start(ctx, mqttcheck.Config{Nodes: len(r.cluster.nodes), User: user, Password: password, Seed: r.Seed,
+	return mqttcheck.Start(ctx, mqttcheck.Config{Nodes: len(r.cluster.nodes), User: user, Password: password, Seed: r.Seed, Alarms: true,
 		History: r.history, Pace: time.Duration(pace * float64(time.Second)), Patience: answerTimeout,
 		Dial: func(ctx context.Context, _ string, node int) (net.Conn, error) {
 			reach := r.cluster.net.Reach(node)
