@@ -116,6 +116,11 @@ func printStatus(out io.Writer, status native.ClusterStatus) error {
 	if advice := status.Advice(); advice != "" && status.Leader != "" {
 		notes = append(notes, advice)
 	}
+	for _, m := range status.Members {
+		if m.Stop == native.StopDrained {
+			notes = append(notes, fmt.Sprintf("%s is drained, and serves no clients until warren cluster revive %[1]s", m.ID))
+		}
+	}
 	for _, warning := range status.Warnings() {
 		notes = append(notes, "warning: "+warning)
 	}

@@ -30,6 +30,7 @@ func TestDrainAndReviveANodeOfServe(t *testing.T) {
 	expectOpen(true)
 	runSteps(t, step{"cluster drain n1 --timeout 1m", 0, "drained node n1", ""})
 	expectOpen(false)
+	runSteps(t, step{"cluster status --timeout 1m", 0, "n1 is drained", ""})
 	runSteps(t, step{"cluster revive n1 --timeout 1m", 0, "revived node n1", ""})
 	expectOpen(true)
 	runSteps(t, step{"cluster drain n1 --timeout 1m --http " + other.http + "," + node.http, 0, "drained node n1", ""})
