@@ -14,7 +14,7 @@ func TestPolicyKeysWithoutEffect(t *testing.T) {
 			{"policies", "federation-upstream", `"east"`, "nothing is federated"},
 			{"policies", "federation-upstream-pattern", `"^e"`, "nothing is federated"},
 			{"policies", "stream-filter-size-bytes", "32", "exactly"},
-			{"policies", "stream-max-segment-size-bytes", "500000", "not to segments"},
+			{"policies", "stream-max-segment-size-bytes", "500000", "keeps no segments"},
 			{"policies", "shards-per-node", "2", "does not shard"},
 			{"policies", "ha-params", `["a","b"]`, "all nodes"},
 			{"operator-policies", "queue-version", "2", "how messages are stored"},

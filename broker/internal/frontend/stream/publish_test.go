@@ -143,7 +143,7 @@ func TestFilterValuesCountForEachMessageOfASubBatch(t *testing.T) {
 	})
 }
 
-// RabbitMQ's client for Go sends all messages of a batch in one frame.
+// Some clients send all messages of a batch in one frame.
 func TestPublishFrameMayExceedTheFrameSize(t *testing.T) {
 	run(t, func(c *cluster, a *client) {
 		want := numbered(2000, 1000)
