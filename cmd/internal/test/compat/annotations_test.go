@@ -31,6 +31,14 @@ func writeAnnotations(t *testing.T, w *writer, v variant) {
 // appendCommands stops the binary, and appends commands for a queue in the virtual host "/" to its log
 // with the code of this tree.
 func appendCommands(t *testing.T, w *writer, v variant, queue string, add func(b *fsm.Batch, queue uint64)) {
+	appendInVhost(t, w, v, func(b *fsm.Batch, m *fsm.Machine, vhost uint64) {
+		q, _ := m.Queue(vhost, queue)
+		add(b, q.Number)
+	})
+}
+
+// appendInVhost is appendCommands for commands that need the number of the virtual host "/".
+func appendInVhost(t *testing.T, w *writer, v variant, add func(b *fsm.Batch, m *fsm.Machine, vhost uint64)) {
 	// A node that records its level only after a restart also takes a snapshot.
 	await(t, "the level to be recorded", func() bool { return cluster.CheckDataDir(vfs.OS{}, w.dir, fsm.MaxFeatureLevel()-1) != nil })
 	w.kill()
@@ -38,10 +46,9 @@ func appendCommands(t *testing.T, w *writer, v variant, queue string, add func(b
 	n := open(t, w.dir, v)
 	await(t, "the log to be replayed", func() bool { return n.Node().Leadership().Local && n.Node().Barrier(t.Context()) == nil })
 	vhost, _ := n.Machine().Vhost("/")
-	q, _ := n.Machine().Queue(vhost.Number, queue)
 	var b fsm.Batch
 	b.Begin(n.Node().Leadership().Term, 0, 0, 0)
-	add(&b, q.Number)
+	add(&b, n.Machine(), vhost.Number)
 	applied := make(chan error, 1)
 	n.Node().Propose(b.Finish(), func(err error) { applied <- err })
 	check(t, <-applied)

@@ -142,6 +142,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkScheduled(t, n, level)
 	checkTrash(t, n, level)
 	checkStreamProtocol(t, n, level)
+	checkPendingRetained(t, n, level)
 	checkRestoredBodies(t, n, level)
 	if level >= levelRandomExchange {
 		n.inEachVhost(t, checkRandom)

@@ -70,6 +70,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	writeWorkQueues(t, w, v)
 	writeAnnotations(t, w, v)
 	writeStreamProtocol(t, w, v)
+	writePendingRetained(t, w, v)
 	writeRequeues(t, w, v)
 	writeClients(t, w, v)
 	writeResumable(t, binary, w, "n2")

@@ -124,6 +124,7 @@ func testRestore(t *testing.T, backup []byte, r record, level uint16) {
 	checkUnseen(t, n, level)
 	checkTrash(t, n, level)
 	checkStreamProtocol(t, n, level)
+	checkPendingRetained(t, n, level)
 	checkRestoredBodies(t, n, level)
 	if level >= levelRandomExchange {
 		n.inEachVhost(t, checkRandom)
