@@ -3,13 +3,11 @@ package broker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/auth"
-	"github.com/warrenmq/warren/broker/internal/internode/members"
 	"github.com/warrenmq/warren/cluster"
 	"github.com/warrenmq/warren/fsm"
 )
@@ -41,9 +39,6 @@ func (b *Broker) TransferLeaderAs(ctx context.Context, id *auth.Identity, client
 	l, err := b.permitClusterChange(ctx, id)
 	if err != nil {
 		return result, err
-	}
-	if nodeID != "" && members.IsDrained(ctx, b.node, nodeID) { // it would hand the leadership over again
-		return result, fmt.Errorf("node %s is drained: revive it first", nodeID)
 	}
 	ctx = cluster.WithTransferReason(ctx, "requested by an operator at "+client.Peer)
 	now, err := l.handOverTo(ctx, nodeID)

@@ -1,15 +1,12 @@
 package server_test
 
 import (
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"github.com/warrenmq/warren/broker"
-	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/test/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/protocol/mqtt"
@@ -65,9 +62,6 @@ func TestDrainClosesMessagingPortsAndKeepsTheVote(t *testing.T) {
 		}
 
 		expectText(t, r.get(leader.HTTPAddr(), "/api/health/checks/node-is-quorum-critical"), "503", n.ID+" is drained")
-
-		_, err = leader.Broker().TransferLeaderAs(t.Context(), auth.Embedded("test"), broker.Client{}, n.ID)
-		expectText(t, fmt.Sprint(err), n.ID+" is drained")
 
 		nodes.Others(n, leader)[0].Kill()
 		conn, err = r.amqp(leader.AMQPAddr())

@@ -70,10 +70,3 @@ func MarkDrained(ctx context.Context, node Node, list []cluster.MemberStatus) []
 	}
 	return list
 }
-
-// IsDrained reports whether a member answers that it is drained.
-func IsDrained(ctx context.Context, node Node, nodeID string) bool {
-	return slices.ContainsFunc(MarkDrained(ctx, node, Poll(ctx, node)), func(m cluster.MemberStatus) bool {
-		return m.NodeID == nodeID && m.Stop == native.StopDrained
-	})
-}
