@@ -120,7 +120,7 @@ func TestFullIndexWaitsForMessagesToLeave(t *testing.T) {
 		}
 		for before := 0; n > before; {
 			check(q.t, ch.SettleTag(fsm.Acknowledge, 0, true))
-			before, n = n, n+len(q.received(time.Millisecond))
+			before, n = n, n+len(q.received(50*time.Millisecond))
 		}
 		q.received(time.Second)
 		if used := indexes.Used(); n != messages || used != 0 {
