@@ -154,23 +154,29 @@ func (s *Session) permitPublish(exchange, key string, properties []byte) error {
 			"feature level %d: upgrade every node and unset --max-feature-level", fsm.LevelWorkQueues)
 	}
 	if err == nil {
-		err = s.checkDelay(exchange, properties)
+		err = s.checkDelay(exchange, key, properties)
 	}
 	return err
 }
 
 // checkDelay refuses a message that its publisher means to delay, but that would be delivered at once.
 // A shovel only passes on what another broker has accepted.
-func (s *Session) checkDelay(exchange string, properties []byte) error {
-	text := convert.MalformedDelay(properties)
-	if text == nil || s.Client.protocol().OnlyForwards() {
+func (s *Session) checkDelay(exchange, key string, properties []byte) error {
+	var err error
+	if text := convert.MalformedDelay(properties); text != "" {
+		if e, _ := s.FindExchange(exchange); e.Type == "x-delayed-message" || !s.machine.VhostSettings(s.Vhost.Number).DelayByExchange {
+			err = errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - x-delay must be a whole number of milliseconds "+
+				"up to ten years, such as 5000, not %.40q", text)
+		}
+	}
+	if err == nil && s.machine.HasDueHeaders() {
+		p := fsm.Publish{Vhost: s.Vhost.Number, Exchange: exchange, RoutingKey: key, Properties: properties}
+		err = resultError(s.machine.CheckDueTime(&p, time.Now().UnixMilli()))
+	}
+	if err != nil && s.Client.protocol().OnlyForwards() {
 		return nil
 	}
-	if e, _ := s.FindExchange(exchange); e.Type != "x-delayed-message" && s.machine.VhostSettings(s.Vhost.Number).DelayByExchange {
-		return nil
-	}
-	return errorf(fsm.PreconditionFailed,
-		"PRECONDITION_FAILED - x-delay must be a whole number of milliseconds, such as 5000, not %.40q", text)
+	return err
 }
 
 // traceRefusal returns err, and shows it in traces unless it is nil.

@@ -179,7 +179,7 @@ func (a *attachment) check(m *link.Publication) (*link.Answer, error) {
 	}
 	err := s.permit.Publish(m.Exchange, m.RoutingKey, m.Properties)
 	if err == nil {
-		err = s.checkDelay(m.Exchange, m.Properties)
+		err = s.checkDelay(m.Exchange, m.RoutingKey, m.Properties)
 	}
 	a.traceCheck(m, t, err)
 	return &link.Answer{Target: t}, err

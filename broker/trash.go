@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/leader/browse"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
 // Trash lists the entries in the trash of all vhosts, newest first. Only administrators see them.
@@ -52,7 +53,7 @@ func (s *Session) SetTrashTime(ctx context.Context, vhost string, ms uint64) (er
 func (s *Session) DeleteTrash(ctx context.Context, id uint64) (messages uint64, err error) {
 	var e fsm.TrashEntry
 	defer func() {
-		s.permit.Audit("trash.delete", &err, slog.String("vhost", s.Vhost.Name), slog.String("name", e.Queue),
+		s.permit.Audit("trash.delete", &err, slog.String("vhost", s.Vhost.Name), slog.String("name", e.Name),
 			slog.Uint64("id", id), slog.Uint64("messages", messages))
 	}()
 	if e, err = s.trashEntry(ctx, id); err != nil {
@@ -78,7 +79,13 @@ func (s *Session) trashEntry(ctx context.Context, id uint64) (e fsm.TrashEntry, 
 	if !found {
 		return e, browse.NoTrashEntry(s.Vhost.Name, id)
 	}
-	return e, s.permit.Queue(auth.Read, e.Queue)
+	switch e.Source {
+	case fsm.TrashFromExchange:
+		return e, s.permit.Exchange(auth.Read, e.Name)
+	case fsm.TrashFromSession:
+		return e, s.permit.Queue(auth.Read, topic.SessionQueue(e.Name))
+	}
+	return e, s.permit.Queue(auth.Read, e.Name)
 }
 
 // Discards returns what the whole cluster has discarded, if the user may monitor it.

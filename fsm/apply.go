@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/scale"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/tables/parameters"
 )
 
@@ -206,7 +207,9 @@ func (s *state) dispatch(c Command) Result {
 	case *DeleteCorrupt:
 		return s.applyDeleteCorrupt(c)
 	case *DeleteMessages:
-		return s.applyDeleteMessages(c)
+		return s.applyDeleteMessages(c, removal.Erased)
+	case *TrashMessages:
+		return s.applyDeleteMessages((*DeleteMessages)(c), removal.Selected)
 	case *DeleteTrash:
 		return s.applyDeleteTrash(c)
 	case *PutTrashTime:

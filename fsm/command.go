@@ -36,6 +36,7 @@ type (
 	Move                  = command.Move
 	DeleteCorrupt         = command.DeleteCorrupt
 	DeleteMessages        = command.DeleteMessages
+	TrashMessages         = command.TrashMessages
 	Release               = command.Release
 	ClientGone            = command.ClientGone
 	LeaderStarted         = command.LeaderStarted
@@ -274,12 +275,13 @@ const (
 
 // The kinds of settlement. See [command.SettleKind].
 const (
-	Acknowledge = command.Acknowledge
-	Reject      = command.Reject
-	Return      = command.Return
-	Unclaim     = command.Unclaim
-	Requeue     = command.Requeue
-	Unseen      = command.Unseen
+	Acknowledge   = command.Acknowledge
+	Reject        = command.Reject
+	Return        = command.Return
+	Unclaim       = command.Unclaim
+	Requeue       = command.Requeue
+	Unseen        = command.Unseen
+	Undeliverable = command.Undeliverable
 )
 
 // Limits of commands.

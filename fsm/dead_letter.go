@@ -12,14 +12,14 @@ import (
 )
 
 // kill takes a rejected, expired or dropped message out of delivery. If the queue has a dead-letter
-// exchange, the message stays until a DeadLetter command routes it; otherwise it is removed.
-func (s *state) kill(q *queue, sequence uint64, reason Reason) {
+// exchange, the message stays until a DeadLetter command routes it; otherwise it is removed for why.
+func (s *state) kill(q *queue, sequence uint64, reason Reason, why removal.Reason) {
 	s.countDeaths(q, reason, 1)
 	if s.steps.watch != nil {
 		s.steps.killing(q, sequence, reason)
 	}
 	if !q.deadLetters(reason) {
-		s.remove(q, sequence, reason.removal())
+		s.remove(q, sequence, why)
 		return
 	}
 	q.messages.MarkDying(sequence, uint8(reason))
@@ -28,6 +28,11 @@ func (s *state) kill(q *queue, sequence uint64, reason Reason) {
 	if d := (Deadly{Command: s.entry.command, Queue: q.number}); len(s.entry.deadly) == 0 || s.entry.deadly[len(s.entry.deadly)-1] != d {
 		s.entry.deadly = append(s.entry.deadly, d)
 	}
+	s.noteDying(q)
+}
+
+// noteDying tells the leader that q has dead letters to route.
+func (s *state) noteDying(q *queue) {
 	if !q.died {
 		q.died = true
 		s.entry.died = append(s.entry.died, q.number)
@@ -36,10 +41,10 @@ func (s *state) kill(q *queue, sequence uint64, reason Reason) {
 
 // rejectRuns rejects the messages in the ascending runs, which dead-letters or removes them, and
 // returns their number.
-func (s *state) rejectRuns(q *queue, runs []Run) (n uint64) {
+func (s *state) rejectRuns(q *queue, runs []Run, why removal.Reason) (n uint64) {
 	for _, r := range runs {
 		for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
-			s.kill(q, at, Rejected)
+			s.kill(q, at, Rejected, why)
 			n++
 		}
 	}
@@ -304,11 +309,6 @@ const (
 
 func (r Reason) String() string {
 	return [...]string{death.Rejected, "expired", "maxlen", death.DeliveryLimit}[r]
-}
-
-// removal returns the reason for which a queue without a dead-letter exchange removes the message.
-func (r Reason) removal() removal.Reason {
-	return [...]removal.Reason{removal.Rejected, removal.Expired, removal.MaxLength, removal.DeliveryLimit}[r]
 }
 
 // DeathHandling is what a queue does with a message that is rejected, expires or exceeds a limit.

@@ -16,8 +16,9 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
 )
 
-// A delayed message waits in a delay queue and is routed when it is due, using the bindings that
-// exist at that time. See delay_queue.go.
+// An ordinary exchange routes a message with x-delay at once, and each queue keeps it as scheduled: see
+// schedule.go. Any other delayed message waits in a delay queue and is routed when it is due, using the
+// bindings that exist at that time. See delay_queue.go.
 
 // delayHeader is the name x-delay as encoded in a field table, with its length prefix.
 var delayHeader = []byte("\x07x-delay")
@@ -31,6 +32,57 @@ func mentionsDelay(properties []byte) bool {
 // obeysDelayHeader reports whether e delays the messages that have x-delay.
 func (e *exchange) obeysDelayHeader() bool {
 	return !e.vhost.settings.DelayByExchange || e.kind == route.DelayedMessage
+}
+
+// routesDelayed reports whether e, which may be nil, routes the messages that it would otherwise delay.
+func (s *state) routesDelayed(e *exchange) bool {
+	return s.featureLevel >= feature.RoutedDelays && e != nil && e.obeysDelayHeader() && e.kind != route.DelayedMessage
+}
+
+// scheduleAll completes the route of a message that routesNow. If a destination cannot keep it as scheduled,
+// the whole message waits at its first exchange.
+func (r *router) scheduleAll() {
+	if len(r.delays) > 0 || !allCanSchedule(r.queues) {
+		r.delayAtFirst()
+		return
+	}
+	for _, q := range r.queues {
+		r.scheduled = append(r.scheduled, scheduledCopy{target: q, ms: r.delay})
+	}
+	r.queues = r.queues[:0]
+	r.sortScheduled()
+}
+
+func allCanSchedule(queues []*queue) bool {
+	return !slices.ContainsFunc(queues, func(q *queue) bool { return !q.canSchedule() })
+}
+
+// delayAtFirst replaces the route of a message with a delay at its first exchange. The message passes the
+// other exchanges when it is due, so they must not remember it before.
+func (r *router) delayAtFirst() {
+	r.delays = append(r.delays[:0], r.exchanges[0])
+	r.queues, r.exchanges, r.passed, r.duplicate = r.queues[:0], r.exchanges[:1], r.passed[:0], r.duplicate[:0]
+}
+
+// isFreshWithoutDelay reports whether a message that is not delayed has an x-delay, and no copied x-delay-id.
+func isFreshWithoutDelay(properties []byte) bool {
+	ms, ok := parseDelay(table.Headers(properties, nil))
+	return ok && ms <= 0 && delayid.OriginOf(properties) == 0
+}
+
+// markDue returns the properties with which a scheduled message becomes ready. delayed says that it has waited
+// for its x-delay.
+func (s *state) markDue(properties []byte, delayed bool) []byte {
+	if delayed {
+		properties = negateDelay(properties, s.featureLevel)
+	}
+	return delayid.MarkReleased(properties, s.messageID(s.entry.position))
+}
+
+// awaitsDelay reports whether a message of the schedule queue q waits for its x-delay.
+func (s *state) awaitsDelay(q *queue, properties []byte) bool {
+	return s.featureLevel >= feature.RoutedDelays && (q.scheduleKey.admitted || !q.vhost.settings.DelayByExchange) &&
+		delayOf(properties) > 0
 }
 
 // delayOf returns the message's delay in ms, or 0 if it has no valid delay.

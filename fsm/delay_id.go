@@ -51,6 +51,18 @@ func (s *state) claimDelayID(in delayid.Scope) (replaced []delayid.Place, identi
 	return s.delayIDs.Claim(in, s.router.id, s.router.origin)
 }
 
+// replaceWithDue removes the waiting copies that have the ID of p, which was due when it was published to e.
+// An ID that was copied from a delivered message replaces nothing.
+func (s *state) replaceWithDue(e *exchange, p *Publish) {
+	if s.featureLevel < feature.DueTimes || !mentionsDelay(p.Properties) || delayid.OriginOf(p.Properties) != 0 {
+		return
+	}
+	if id, named := delayid.Of(delayid.Header, p.RoutingKey, p.Properties); named {
+		copies, _ := s.delayIDs.Find(e.delayScope(), id)
+		s.discardCopies(copies, removal.Replaced)
+	}
+}
+
 // identifyLast gives an ID to the last message of the delay queue q.
 func (s *state) identifyLast(in delayid.Scope, q *queue, id delayid.ID, origin delayid.Origin) {
 	s.watchDelayID(q, q.messages.Last())

@@ -29,7 +29,7 @@ func TestDelayIDReplacesAndCancels(t *testing.T) {
 		withHeaders("", "other", "other", "x-delay", int32(10), "x-delay-id", "a"))
 	w.reload()
 	w.is("replacing", w.one(scheduled("a", "a2")), Result{Routed: 1})
-	w.do(withHeaders("", "q", "c2", "eta", w.now+5, "x-delay-id", "c"), withHeaders("", "q", "undelayed", "x-delay-id", "a"))
+	w.do(withHeaders("", "q", "c2", "eta", w.in(5), "x-delay-id", "c"), withHeaders("", "q", "undelayed", "x-delay-id", "a"))
 	w.is("cancelling", w.one(cancellation("b")), Result{Routed: 1})
 	w.is("cancelling again", w.one(cancellation("b")), Result{})
 	w.is("cancelling without an ID", w.one(cancellation("")), Result{})
@@ -87,7 +87,9 @@ func TestRefusedOrRepeatedPublishReplacesNothing(t *testing.T) {
 
 func TestDeduplicationStopsAReplacementButNoCancellation(t *testing.T) {
 	w := newTarget(t)
-	w.do(PutExchange{Vhost: 1, Name: "e", Type: route.Fanout, Arguments: encodeTable("x-deduplication-header", "d")})
+	w.queue("q")
+	w.do(PutExchange{Vhost: 1, Name: "e", Type: route.Fanout, Arguments: encodeTable("x-deduplication-header", "d")},
+		PutBinding{Vhost: 1, Source: "e", Destination: "q"})
 	p := withHeaders("e", "", "m", "d", "1", "x-delay", int32(10), "x-delay-id", "a")
 	w.do(p)
 	w.is("replacing", w.one(p), Result{Routed: 1, Duplicate: true})
@@ -108,8 +110,8 @@ func TestDelayIDsInATransaction(t *testing.T) {
 func TestNewDelayIDsBeyondALimitAreRefused(t *testing.T) {
 	w := newTarget(t)
 	q := w.queue("q")
-	w.do(PutLimit{Vhost: 1, Name: "max-topology-bytes", Value: int64(w.VhostSize(1).TopologyBytes + 2*delayid.EntryBytes)},
-		scheduled("a", "a1"))
+	w.do(scheduled("a", "a1"))
+	w.do(PutLimit{Vhost: 1, Name: "max-topology-bytes", Value: int64(w.VhostSize(1).TopologyBytes + 2*delayid.EntryBytes)})
 	tx := func(operations ...Command) Code { return w.one(&Transaction{Operations: operations}).Code }
 	w.is("two new IDs", tx(scheduled("a", "lost"), scheduled("b", "lost"), scheduled("c", "lost")), QueueFull)
 	w.is("one new ID twice", tx(scheduled("b", "b1"), scheduled("b", "b2")), OK)
@@ -140,7 +142,7 @@ func TestDelayIDsEndWithTheirMessages(t *testing.T) {
 		"delete vhost":    func(uint64) Command { return DeleteVhost{Name: "/"} },
 	} {
 		w := newTarget(t)
-		commands := []Command{PutExchange{Vhost: 1, Name: "e", Type: route.Fanout}}
+		commands := []Command{delayedExchange("e", false)}
 		for i := range 300 {
 			commands = append(commands, withHeaders("e", "", "m", "x-delay", int32(10), "x-delay-id", int32(i)))
 		}
@@ -176,8 +178,8 @@ func TestRestoreRefusesDelayIDsWithoutAMessage(t *testing.T) {
 		w, target := newTarget(t), newTarget(t)
 		number := w.queue("q")
 		w.do(scheduled("a", "a1"))
-		if q, _ := w.DelayQueue(1, ""); delayed {
-			number = q.Number
+		if delayed {
+			number = w.ScheduleQueues(number)[0].Number
 		}
 		commands := restoreCommands(w, exportOf(w, w.Machine)) // the reader would refuse a later export
 		stateOf(w.Machine).delayIDs.Put(delayid.Scope{Vhost: 1}, delayid.Place{Queue: number, Sequence: 2}, delayid.ID{1}, 0)
@@ -210,10 +212,10 @@ func TestWatchReportsReplacementsAndCancellations(t *testing.T) {
 			}
 		}
 	}})
-	w.do(scheduled("a", ""), withHeaders("", "q", "", "eta", w.now+4, "x-delay-id", "a"), cancellation("a"), cancellation("a"))
+	w.do(scheduled("a", ""), withHeaders("", "q", "", "eta", w.in(4), "x-delay-id", "a"), cancellation("a"), cancellation("a"))
 	want := []string{"delayed: x-delay is 10 ms", "delayed: the time in header 'eta' is 5 ms ahead",
 		"deleted [{1 1}]: a message with the same x-delay-id replaced it", "deleted: it cancels a delayed message",
-		"deleted [{1 1}]: a publish with x-delay-cancel cancelled it", "unroutable: no delayed message matches its x-delay-cancel"}
+		"deleted [{2 2}]: a publish with x-delay-cancel cancelled it", "unroutable: no delayed message matches its x-delay-cancel"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got the steps %q, want %q", got, want)
 	}

@@ -65,11 +65,17 @@ func (s *state) checkDelayID(g *delayGrowth, e *exchange, copies int) Result {
 	if more <= 0 {
 		return Result{}
 	}
-	if !g.grow(s, e.vhost, uint64(more)*delayid.EntryBytes) {
-		return refuse(QueueFull, "a new x-delay-id would exceed the limit of vhost '%s' (max-topology-bytes): "+
-			"cancel delayed messages or raise the limit", e.vhost.name)
-	}
+	r := s.checkMoreDelayIDs(g, e.vhost, more)
 	g.copies[key] = copies
+	return r
+}
+
+// checkMoreDelayIDs adds IDs to a vhost, and refuses them if they exceed a limit.
+func (s *state) checkMoreDelayIDs(g *delayGrowth, v *vhost, more int) Result {
+	if !g.grow(s, v, uint64(more)*delayid.EntryBytes) {
+		return refuse(QueueFull, "a new x-delay-id would exceed the limit of vhost '%s' (max-topology-bytes): "+
+			"cancel delayed messages or raise the limit", v.name)
+	}
 	g.ids += more
 	limit, advice := s.delayIDs.Capacity(), ""
 	if s.delayIDs.Len()+g.ids <= limit {

@@ -21,6 +21,10 @@ func (m *Machine) VhostDeletionStep(vhost uint64) (commands []Command, objects i
 	if objects = len(v.queues) + len(v.exchanges) + len(v.bindings); objects <= maxDeletedAtOnce {
 		return nil, objects
 	}
+	if s := stateOf(m); s.featureLevel >= LevelTrash && s.trash.Time(vhost) > 0 {
+		// The vhost's trash ends with it, and must not displace the entries of others meanwhile.
+		commands = append(commands, PutTrashTime{Vhost: vhost})
+	}
 	budget := deletedPerStep
 	for _, q := range v.queues {
 		commands = append(commands, q.deletion())
@@ -29,7 +33,7 @@ func (m *Machine) VhostDeletionStep(vhost uint64) (commands []Command, objects i
 			return commands, objects
 		}
 	}
-	if len(commands) > 0 {
+	if len(v.queues) > 0 {
 		return commands, objects
 	}
 	for _, e := range v.exchanges {

@@ -22,9 +22,8 @@ func deliverAtHeader(queues []*queue) string {
 // the header is still ahead. now is the real time in Unix ms.
 func (r *router) delayUntilHeader(header string, properties []byte, now int64, level uint16) {
 	if ms := deliverat.Delay(properties, header, now, level); ms > 0 {
-		r.delay, r.deliverAt, r.delays = ms, header, append(r.delays, r.exchanges[0])
-		// The message passes the other exchanges when it is due. They must not remember it before.
-		r.queues, r.exchanges, r.passed, r.duplicate = r.queues[:0], r.exchanges[:1], r.passed[:0], r.duplicate[:0]
+		r.delay, r.deliverAt = ms, header
+		r.delayAtFirst()
 	}
 }
 

@@ -32,6 +32,9 @@ func deliverAtPolicy(pattern, header string) PutPolicy {
 	return PutPolicy{Vhost: 1, Name: pattern, Pattern: pattern, ApplyTo: "queues", Definition: encodeTable("deliver-at-header", header)}
 }
 
+// in returns the due time that is ms ahead.
+func (w *harness) in(ms int64) string { return isoformat((w.now + ms) * 1000) }
+
 // isoformat prints Unix µs as Celery prints eta.
 func isoformat(micro int64) string {
 	return time.UnixMicro(micro).UTC().Format("2006-01-02T15:04:05.000000+00:00")
@@ -70,7 +73,7 @@ func TestExchangeDelaysOnlyIfEveryQueueNamesTheHeader(t *testing.T) {
 			w.queue(name)
 			w.do(PutBinding{Vhost: 1, Source: key, Destination: name})
 		}
-		p := withHeaders(key, "", "m", "eta", w.now+10, "due", w.now+10)
+		p := withHeaders(key, "", "m", "eta", w.in(10), "due", w.in(10))
 		trace, _ := w.Trace(p, w.now)
 		w.is(key+": traced delay", []any{trace.Delay, trace.Exchanges[0].Delays}, []any{int64(c.delayed) * 11, c.delayed > 0})
 		w.is(key+": copies in the estimate", w.cost(p).Copies, int64(max(len(c.queues)-1, 0)))
@@ -92,7 +95,7 @@ func TestDeliverAtHeaderAndDelayHeader(t *testing.T) {
 		"x-delay has no effect ": {byExchange: true, delay: 5, received: 5, waits: 101},
 	} {
 		w := newTarget(t)
-		q, eta := w.queue("q"), w.now+100
+		q, eta := w.queue("q"), w.in(100)
 		w.do(deliverAtPolicy("q", "eta"), PutVhostSettings{Vhost: 1, Settings: VhostSettings{DelayByExchange: c.byExchange}},
 			withHeaders("", "q", "m", "x-delay", c.delay, "eta", eta))
 		w.releaseDue(c.waits - 1)
@@ -112,7 +115,7 @@ func TestDeliverAtHeaderPassesDeduplicationOnce(t *testing.T) {
 	w.do(deliverAtPolicy("q", "eta"), PutExchange{Vhost: 1, Name: "once", Type: route.Deduplicating, Arguments: encodeTable("x-cache-size", int32(9))},
 		PutBinding{Vhost: 1, Source: "once", Destination: "q"})
 	for _, body := range []string{"first", "second"} {
-		w.is(body, w.one(withHeaders("once", "", body, "eta", w.now+10, "x-deduplication-header", "a")), Result{Routed: 1})
+		w.is(body, w.one(withHeaders("once", "", body, "eta", w.in(10), "x-deduplication-header", "a")), Result{Routed: 1})
 	}
 	w.releaseDue(11)
 	w.is("queued", w.bodies(q), "first")
@@ -123,7 +126,7 @@ func TestMovesIgnoreSchedulingHeaders(t *testing.T) {
 	from, to := w.queue("from"), w.queue("to")
 	w.do(deliverAtPolicy("to", "eta"), withHeaders("", "to", "waiting", "x-delay", "9", "x-delay-id", "a"))
 	w.publish("from", "moved")
-	p := withHeaders("", "to", "moved", "eta", w.now+10, "x-delay-cancel", "a")
+	p := withHeaders("", "to", "moved", "eta", w.in(10), "x-delay-cancel", "a")
 	w.do(&Move{Queue: from, Messages: []Moved{{Sequence: 1, Message: *p}}})
 	w.releaseDue(9)
 	w.is("queued", w.bodies(to), "moved waiting")

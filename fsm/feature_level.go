@@ -68,6 +68,7 @@ const (
 	LevelTokenSetters     = feature.TokenSetters
 	LevelStreamEntries    = feature.StreamEntries
 	LevelPendingRetained  = feature.PendingRetained
+	LevelFullTrash        = feature.FullTrash
 )
 
 // CheckFeatureLevel refuses a command that the cluster's feature level does not allow yet. The

@@ -7,6 +7,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
 
 // maxDropped limits how many messages one log entry drops to enforce length limits. Once it is
@@ -34,6 +35,15 @@ func (q *queue) ready() (count, bytes uint64) {
 // mustDrop reports whether a drop-head queue exceeds its limits by more than a hold allows.
 func (q *queue) mustDrop() bool { return q.rules.Exceeded(q.hold.Discount(q.ready())) }
 
+// evictionReason returns why the limits of q will drop messages once more become ready. A queue that
+// exceeds them already has a backlog from before they were lowered.
+func (q *queue) evictionReason() removal.Reason {
+	if q.rules.Limited() && q.rules.Overflow == arguments.DropHead && q.mustDrop() {
+		return removal.OverLimit
+	}
+	return removal.MaxLength
+}
+
 // hasCapacity reports whether the queue would accept that many more messages with that many body
 // bytes.
 func (q *queue) hasCapacity(messages, bytes uint64) bool {
@@ -47,26 +57,26 @@ func (q *queue) hasCapacity(messages, bytes uint64) bool {
 // enforceLimits drops ready messages until q is within its limits or the log entry may drop no more
 // (see maxDropped). Later Trim commands drop the rest. It follows a requeue, for which a held queue
 // drops nothing.
-func (s *state) enforceLimits(q *queue) {
+func (s *state) enforceLimits(q *queue, why removal.Reason) {
 	s.keepReady(q)
-	s.entry.dropped += int(s.trim(q, max(maxDropped-s.entry.dropped, minDropped)))
+	s.entry.dropped += int(s.trim(q, max(maxDropped-s.entry.dropped, minDropped), why))
 }
 
-// trimOverfull drops messages from those of the queues that are still over their limits, until the
+// trimOverfull follows an enqueue. It drops messages from the queues that are still over their limits, until the
 // log entry has dropped maxDropped. Because it may stop early, it visits the queues in order of
 // number rather than in routing order, which differs between nodes.
 func (s *state) trimOverfull(queues []*queue) {
 	slices.SortFunc(queues, func(a, b *queue) int { return cmp.Compare(a.number, b.number) })
 	for _, q := range queues {
 		if s.entry.dropped < maxDropped && s.overfull[q.number] != nil {
-			s.entry.dropped += int(s.trim(q, maxDropped-s.entry.dropped))
+			s.entry.dropped += int(s.trim(q, maxDropped-s.entry.dropped, q.evictsFor))
 		}
 	}
 }
 
 // trim drops up to limit ready messages from a drop-head queue that exceeds its limits, and returns
 // the number dropped.
-func (s *state) trim(q *queue, limit int) (dropped uint64) {
+func (s *state) trim(q *queue, limit int, why removal.Reason) (dropped uint64) {
 	if !q.rules.Limited() || q.rules.Overflow != arguments.DropHead {
 		return 0
 	}
@@ -85,7 +95,7 @@ func (s *state) trim(q *queue, limit int) (dropped uint64) {
 		if !ok {
 			break
 		}
-		s.kill(q, sequence, MaxLength)
+		s.kill(q, sequence, MaxLength, why)
 		s.counters.droppedMaxLength++
 		dropped, limit = dropped+1, limit-1
 	}
@@ -121,7 +131,7 @@ func (s *state) refuseMessage(q *queue, c *msgstore.Content) {
 	s.touch(q)
 	sequence := q.messages.Append(c, 0)
 	s.steps.appended(MessageRefused, s.steps.deathReason(q, MaxLength), q, c.ID)
-	s.kill(q, sequence, MaxLength)
+	s.kill(q, sequence, MaxLength, removal.MaxLength)
 	s.enqueuedBytes += c.Size()
 	s.counters.routed++
 	s.counters.droppedMaxLength++
@@ -196,7 +206,7 @@ func (s *state) applyTrim(c *Trim) Result {
 	if q.stream != nil {
 		return Result{Messages: s.trimStream(q, uint64(c.Limit))}
 	}
-	return Result{Messages: s.trim(q, int(c.Limit))}
+	return Result{Messages: s.trim(q, int(c.Limit), removal.OverLimit)}
 }
 
 // Overfull returns, in ascending order, the numbers of the drop-head queues and the streams that

@@ -72,11 +72,10 @@ func (s *state) resetQueues(cold bool) {
 func (s *state) unclaimAll() {
 	queues := s.claimedQueues()
 	for _, q := range queues {
+		why := q.evictionReason()
 		q.messages.UnclaimAll()
 		s.touch(q)
-	}
-	for _, q := range queues {
-		s.enforceLimits(q)
+		s.enforceLimits(q, why)
 	}
 }
 

@@ -174,7 +174,8 @@ type Machine struct {
 
 	featureLevel atomic.Uint32 // copy of state.featureLevel, written with mu held
 
-	watch atomic.Pointer[Watch]
+	watch      atomic.Pointer[Watch]
+	dueHeaders atomic.Pointer[map[string]int] // immutable copy of the keys of state.dueHeaders, written with mu held
 
 	exchangesVersion atomic.Uint64 // incremented when an exchange changes
 	corruptReceived  atomic.Uint64 // see Corruption.Received
@@ -242,6 +243,9 @@ func (m *Machine) applyAt(index, term uint64, entry []byte, at segment.Position,
 	if s.exchangesChanged {
 		s.exchangesChanged = false
 		m.exchangesVersion.Add(1)
+	}
+	if s.dueHeaders.changed || s.entry.restored {
+		m.publishDueHeaders()
 	}
 	if s.ttlChanged {
 		s.ttlChanged = false

@@ -169,7 +169,7 @@ func (m *Machine) CheckMoveRoute(p *Publish) Result {
 	return noRoute(e, p)
 }
 
-func (s *state) applyDeleteMessages(c *DeleteMessages) Result {
+func (s *state) applyDeleteMessages(c *DeleteMessages, why removal.Reason) Result {
 	q := s.queues[c.Queue]
 	if q == nil {
 		return deletedQueue(c.Queue)
@@ -178,7 +178,7 @@ func (s *state) applyDeleteMessages(c *DeleteMessages) Result {
 		return notForStreams(q)
 	}
 	s.touch(q)
-	n := s.removeRuns(q, q.messages.WithoutClaimed(c.Runs), removal.Erased)
+	n := s.removeRuns(q, q.messages.WithoutClaimed(c.Runs), why)
 	s.steps.removed(MessageDeleted, "it was selected for deletion", q, c.Runs, n)
 	if q.isDelayQueue() && s.featureLevel >= feature.WorkQueues {
 		s.pruneDelayed(q)

@@ -81,7 +81,7 @@ func (e *Estimator) MoveLimits(source uint64, m *Moved) (limited bool, refusal R
 			return false, Result{}
 		}
 		_, stored := to.storedLimit()
-		return stored || to.rules.Limited() || to.vhost.limitsMessages(), s.checkRestore(part, to, s.sizeOf(&m.Message, 1), &limits)
+		return stored || to.rules.Limited() || to.vhost.limitsMessages(), s.checkRestore(part, to, m, &limits)
 	}
 	if limits.source == nil || limits.source.scheduleKey != nil {
 		return false, Result{}

@@ -218,7 +218,7 @@ func (s *state) trimQoS0(q *queue, share msgstore.Sizes, limit int) {
 		if limit == 0 {
 			sequence = newest
 		}
-		s.kill(q, sequence, MaxLength)
+		s.kill(q, sequence, MaxLength, removal.MaxLength)
 		q.mqtt.Dropped++
 		s.counters.droppedMaxLength++
 	}

@@ -152,7 +152,7 @@ func (s *state) applyConnectMQTT(c *ConnectMQTT) Result {
 		}
 	}
 	s.displace(c.Vhost, c.Client, false)
-	refusal := s.endMQTTSession(c.Vhost, c.Client, m.Resumed)
+	refusal := s.endMQTTSession(c.Vhost, c.Client, m.Resumed, removal.SessionEnded)
 	s.mqttSessions.Put(m.Row())
 	return Result{Message: refusal}
 }
@@ -188,26 +188,31 @@ func (s *state) applyDeleteMQTTSession(c *DeleteMQTTSession) Result {
 	if s.mqttSessions.Get(c.Vhost, c.Client) == nil {
 		return refuse(NotFound, "no MQTT session '%s'", c.Client)
 	}
+	why := removal.SessionEnded
 	if !c.IfDue {
 		s.displace(c.Vhost, c.Client, true)
+		why = removal.SessionDeleted
 	}
-	return Result{Message: s.endMQTTSession(c.Vhost, c.Client, c.IfDue)}
+	return Result{Message: s.endMQTTSession(c.Vhost, c.Client, c.IfDue, why)}
 }
 
 // endMQTTSession removes a session and publishes its will, or with ifDue does what is due of that. It
-// returns why the will was refused, or "".
-func (s *state) endMQTTSession(vhost uint64, client string, ifDue bool) (refusal string) {
+// returns why the will was refused, or "". why is the reason for its messages, unless the session has expired.
+func (s *state) endMQTTSession(vhost uint64, client string, ifDue bool, why removal.Reason) (refusal string) {
 	m := s.mqttSessions.Get(vhost, client)
 	switch {
 	case m == nil:
 		return ""
 	case !ifDue || s.hasPassed(m.Ends()):
+		if m.Expiry > 0 && s.hasPassed(m.Ends()) {
+			why = removal.SessionExpired
+		}
 		s.mqttSessions.Remove(vhost, client)
 		if q := s.queues[m.Queue]; q != nil {
-			s.deleteQueue(q, removal.SessionEnded)
+			s.deleteQueue(q, why)
 		}
 		for _, x := range m.Subscriptions.Shared() {
-			s.leaveShared(m, x.Filter, 0)
+			s.leaveShared(m, x.Filter, 0, why)
 		}
 	case s.hasPassed(m.Due()):
 		rest := *m

@@ -130,7 +130,7 @@ func (s *state) unsubscribe(m *mqttsession.Session, filters []MQTTFilter) (parts
 	s.mqttSessions.Put(m.Row())
 	s.unbindSubscriptions(m, ended)
 	for _, x := range ended {
-		s.leaveShared(m, x.Filter, m.Expiry)
+		s.leaveShared(m, x.Filter, m.Expiry, removal.SessionEnded)
 	}
 	return make([]Result, len(filters)), ended
 }
@@ -223,12 +223,14 @@ func (s *state) unbindSubscriptions(m *mqttsession.Session, list []MQTTSubscript
 
 // leaveShared ends a shared subscription that m has left, unless it has other members. Its messages, if
 // there are any, wait at least that many seconds for a new member, whichever member leaves last.
-func (s *state) leaveShared(m *mqttsession.Session, filter string, seconds uint32) {
+// Without such a wait, they are removed for why.
+func (s *state) leaveShared(m *mqttsession.Session, filter string, seconds uint32, why removal.Reason) {
 	if !mqtt.IsShared(filter) {
 		return
 	}
 	var period uint64
-	if q := s.sharedQueue(m.Vhost, filter); q != nil && q.mqtt != nil {
+	q := s.sharedQueue(m.Vhost, filter)
+	if q != nil && q.mqtt != nil {
 		if q.hasMQTTMessages() {
 			period = max(q.mqtt.Limit, min(uint64(seconds)*1000, table.MaxExpiration))
 			if s.clock < q.hold.End() { // any period lasts until the hold ends
@@ -244,6 +246,8 @@ func (s *state) leaveShared(m *mqttsession.Session, filter string, seconds uint3
 	case s.mqttSessions.Members(m.Vhost, filter) > 0:
 	case period > 0:
 		s.applyDeleteBinding((*DeleteBinding)(&b))
+	case q != nil && q.mqtt != nil:
+		s.deleteQueue(q, why)
 	default:
 		s.applyDeleteQueue(&DeleteQueue{Vhost: m.Vhost, Name: b.Destination})
 	}

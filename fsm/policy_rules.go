@@ -77,11 +77,12 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 	if !existed {
 		before = arguments.Limits{Length: -1, Bytes: -1}
 	}
-	delivery, deliverAt := q.deliveryRules(), q.rules.DeliverAtHeader
+	delivery, deliverAt, retention := q.deliveryRules(), q.rules.DeliverAtHeader, q.retention()
 	q.rules, q.policyDefinition = r.rules, r.policyDefinition
 	if q.mqtt != nil {
 		q.restrictMQTTRules()
 	}
+	s.dueHeaders.replace(deliverAt, q.rules.DeliverAtHeader)
 	if existed && q.rules.Expires > 0 && q.rules.Expires != expires { // the new x-expires period starts now
 		s.renewLease(q)
 	}
@@ -107,6 +108,9 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 	if q.stream != nil {
 		if q.messages.KeepSegment(s.keptSegment(q)) && existed { // its next expiry may have changed
 			s.touch(q)
+		}
+		if existed && q.retention().isShorterThan(retention) {
+			s.trashBeyondRetention(q)
 		}
 		s.noteStreamSize(q)
 	}

@@ -187,12 +187,15 @@ func (s *state) storeRouted(e *exchange, p *Publish, queues []*queue, w *withhol
 	c := s.newContent(len(body))
 	*c = msgstore.Content{Exchange: e.name, RoutingKey: p.RoutingKey, Properties: p.Properties, Body: body,
 		ID: s.messageID(position), Transient: table.IsTransient(p.Properties)}
-	if s.router.alreadyDue && mentionsDelay(p.Properties) {
+	if (s.router.alreadyDue || s.router.pastDue) && mentionsDelay(p.Properties) {
 		c.Properties = delayid.MarkReleased(p.Properties, c.ID)
 	}
 	s.entry.bodies.Complete(c)
 	refused, longest = s.enqueue(queues, c)
 	s.counters.routed += uint64(len(queues) - refused)
+	if s.router.pastDue && refused == 0 && len(s.router.scheduled)+len(s.router.delays) == 0 {
+		s.replaceWithDue(e, p)
+	}
 	return routed - uint32(refused), refused, longest
 }
 
@@ -221,6 +224,9 @@ func (s *state) enqueueUntil(queues []*queue, c *msgstore.Content, expires int64
 			s.refuseMessage(q, c)
 			refused++
 			continue
+		}
+		if limited {
+			q.evictsFor = q.evictionReason()
 		}
 		code := uint8(0)
 		if hasPriority && q.rules.Highest > 0 {
@@ -251,7 +257,7 @@ func (s *state) enqueueUntil(queues []*queue, c *msgstore.Content, expires int64
 		}
 		if limited {
 			q.claimNext(q.messages.Last())
-			s.entry.dropped += int(s.trim(q, minDropped))
+			s.entry.dropped += int(s.trim(q, minDropped, q.evictsFor))
 		}
 		switch {
 		case q.stream != nil && q.exceedsRetention(): // it has stopped growing, and must not hide a queue that grows

@@ -185,6 +185,7 @@ func (s *state) deleteQueue(q *queue, why removal.Reason) {
 	q.draining = true
 	s.setRules(q)
 	s.touch(q)
+	s.noteDying(q) // the dead letters that have waited can now leave
 }
 
 // removeQueue releases the remaining state of a deleted queue.
@@ -198,6 +199,7 @@ func (s *state) removeQueue(q *queue, why removal.Reason) {
 	delete(s.refusing, q.number)
 	delete(s.overfull, q.number)
 	s.dedup.Remove(q.window)
+	s.dueHeaders.replace(q.rules.DeliverAtHeader, "")
 	if q.stream != nil {
 		s.forgetStream(q)
 	}

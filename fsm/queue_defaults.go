@@ -10,12 +10,19 @@ import (
 
 // RabbitMQDefaultsParameter is a global parameter. If it is true, nodes without settings of their own
 // make queues classic by default, and read a dot in an MQTT topic as a slash. It is part of the state
-// because stored policies, bindings and subscriptions depend on that. Streams then keep a segment.
+// because stored policies, bindings and subscriptions depend on that. Streams then keep a segment, and new
+// vhosts leave x-delay to delayed exchanges.
 const RabbitMQDefaultsParameter = "warren_rabbitmq_defaults"
 
 // HasRabbitMQDefaults reports whether RabbitMQDefaultsParameter is true.
 func (m *Machine) HasRabbitMQDefaults() bool {
-	value, _ := m.Parameter(0, "", RabbitMQDefaultsParameter)
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return stateOf(m).hasRabbitMQDefaults()
+}
+
+func (s *state) hasRabbitMQDefaults() bool {
+	value, _ := s.parameters.Get(0, "", RabbitMQDefaultsParameter)
 	return value == "true"
 }
 

@@ -6,27 +6,38 @@ import (
 )
 
 // Only the functions in this file remove messages from a queue, and each takes a reason (rule 37).
-// Of them, remove and removeExcept fill the trash.
+// The reason decides whether the trash keeps them.
 
 // remove removes a live message, and reports whether there was one.
 func (s *state) remove(q *queue, sequence uint64, why removal.Reason) bool {
-	if why.Restorable() && q.messages.IsLive(sequence) {
-		if origin, kept := s.trashOrigin(q, why); kept {
-			s.addToTrash(q, origin, func(b *msgstore.Batch) { q.messages.Trash(b, sequence) })
-			s.countRemoved(q, 1, why)
-			return true
-		}
-	}
-	removed := q.messages.Remove(sequence)
+	removed := q.messages.IsLive(sequence) && (s.trashOne(q, sequence, why) || q.messages.Remove(sequence))
 	if removed {
 		s.countRemoved(q, 1, why)
 	}
 	return removed
 }
 
+// trashOne moves a live or dying message to the trash, and reports whether the trash keeps it.
+func (s *state) trashOne(q *queue, sequence uint64, why removal.Reason) bool {
+	origin, kept := s.trashOrigin(q, why)
+	if kept {
+		s.addToTrash(q, origin, func(b *msgstore.Batch) { q.messages.Trash(b, sequence) })
+	}
+	return kept
+}
+
 // removeRuns removes the live messages in the ascending runs, and returns their number.
-func (s *state) removeRuns(q *queue, runs []Run, why removal.Reason) uint64 {
-	return s.countRemoved(q, q.messages.RemoveRuns(runs), why)
+func (s *state) removeRuns(q *queue, runs []Run, why removal.Reason) (n uint64) {
+	if _, kept := s.trashOrigin(q, why); !kept {
+		return s.countRemoved(q, q.messages.RemoveRuns(runs), why)
+	}
+	for _, r := range runs {
+		for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
+			s.remove(q, at, why)
+			n++
+		}
+	}
+	return n
 }
 
 // removeExcept removes the live messages outside the ascending runs, and returns their number.
@@ -41,7 +52,9 @@ func (s *state) removeExcept(q *queue, kept []Run, why removal.Reason) (n uint64
 
 // removeDying removes a message that awaits dead-lettering.
 func (s *state) removeDying(q *queue, sequence uint64, why removal.Reason) {
-	q.messages.RemoveDying(sequence)
+	if !s.trashOne(q, sequence, why) {
+		q.messages.RemoveDying(sequence)
+	}
 	s.countRemoved(q, 1, why)
 }
 
@@ -58,7 +71,7 @@ func (s *state) removeAll(q *queue, why removal.Reason) {
 // with a dead-letter exchange keeps them as dying messages.
 func (s *state) removeExpired(q *queue, runs []Run, why removal.Reason) uint64 {
 	if q.deadLetters(Expired) {
-		return q.messages.Expire(runs, s.clock, func(sequence uint64) { s.kill(q, sequence, Expired) })
+		return q.messages.Expire(runs, s.clock, func(sequence uint64) { s.kill(q, sequence, Expired, why) })
 	}
 	return s.countRemoved(q, q.messages.Expire(runs, s.clock, nil), why)
 }

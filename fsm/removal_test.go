@@ -172,14 +172,14 @@ func TestDiscardsAreCountedByReason(t *testing.T) {
 			w.do(&Publish{Vhost: 1, RoutingKey: "q"}, LeaderStarted{Leader: "n1", Cold: true}, DropTransient{Limit: 9})
 		}, "transient=1", "transient=1"},
 		{"an unroutable delayed message", durable(), func(w *harness, _ uint64) {
-			w.do(delay("amq.direct"))
+			w.do(delayedExchange("e", true), delay("e"))
 			w.releaseDue(10)
 		}, "delayed_unroutable=1", ""},
 		{"a deleted exchange", durable(), func(w *harness, _ uint64) {
-			w.do(PutExchange{Vhost: 1, Name: "e", Type: route.Direct}, delay("e"), DeleteExchange{Vhost: 1, Name: "e"})
+			w.do(delayedExchange("e", true), delay("e"), DeleteExchange{Vhost: 1, Name: "e"})
 		}, "exchange_deleted=1", ""},
 		{"a deleted vhost", durable(), func(w *harness, _ uint64) {
-			w.do(delay("amq.direct"), DeleteVhost{Name: "/"})
+			w.do(delayedExchange("e", true), delay("e"), DeleteVhost{Name: "/"})
 		}, "vhost_deleted=3", ""},
 	} {
 		w := newTarget(t)

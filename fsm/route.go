@@ -27,11 +27,13 @@ type router struct {
 	delay     int64       // the message's delay in ms; 0 if no exchange may delay it
 	deliverAt string      // the header that gave the delay; "" for x-delay
 	delays    []*exchange // exchanges that delay it, in order of number
+	routesNow bool        // only x-delayed-message exchanges may delay it
 	passed    []*exchange // x-message-deduplication exchanges that have not seen it
 	duplicate []*exchange // x-message-deduplication exchanges that have
 
 	scheduled  []scheduledCopy // queues for which it is early, in order of number; not among queues
 	alreadyDue bool            // a queue with deliver-at-header gets it at once
+	pastDue    bool            // it has a due time or an x-delay, and a queue gets it at once
 
 	cancels    bool       // it is a cancellation, which reaches nothing
 	identified bool       // a publisher has given it an ID, and it is delayed or scheduled
@@ -81,6 +83,7 @@ func (s *state) route(e *exchange, key string, properties []byte, from origin) [
 	}
 	if mentioned && (from == fromPublisher || e != nil && e.vhost.settings.DelayByExchange) {
 		r.delay = delayOf(properties)
+		r.routesNow = r.delay > 0 && from == fromPublisher && s.routesDelayed(e)
 	}
 	for i := 0; i < len(r.exchanges) && !r.matcher.Exhausted(); i++ {
 		e := r.exchanges[i]
@@ -102,8 +105,13 @@ func (s *state) route(e *exchange, key string, properties []byte, from origin) [
 		if header := deliverAtHeader(r.queues); header != "" && len(r.delays) == 0 {
 			r.delayUntilHeader(header, properties, s.realNow(), s.featureLevel)
 		}
+	} else if r.routesNow {
+		r.scheduleAll()
 	} else if r.hasDeliverAt {
 		r.separateEarly(properties, s.realNow(), s.featureLevel)
+	}
+	if mentioned && r.delay == 0 && len(r.queues) > 0 && s.featureLevel >= feature.DueTimes && e.obeysDelayHeader() {
+		r.pastDue = r.pastDue || isFreshWithoutDelay(properties)
 	}
 	if mentioned && len(r.delays)+len(r.scheduled) > 0 && s.featureLevel >= feature.WorkQueues {
 		r.id, r.identified = delayid.Of(delayid.Header, key, properties)
@@ -120,7 +128,7 @@ func (s *state) route(e *exchange, key string, properties []byte, from origin) [
 func (r *router) pass(e *exchange, properties []byte, from origin, now int64) (diverted bool) {
 	found := false
 	switch {
-	case r.delay > 0 && e.obeysDelayHeader():
+	case r.delay > 0 && e.obeysDelayHeader() && (!r.routesNow || e.kind == route.DelayedMessage):
 		r.delays = append(r.delays, e)
 		return false
 	case e.routes != route.Deduplicating || from == fromMove || r.estimating:
@@ -145,8 +153,8 @@ func (r *router) reset(key string, properties []byte) {
 	}
 	r.queues, r.exchanges, r.hasMQTT, r.unselected = r.queues[:0], r.exchanges[:0], false, 0
 	r.delay, r.delays, r.passed, r.duplicate = 0, r.delays[:0], r.passed[:0], r.duplicate[:0]
-	r.deliverAt, r.identified = "", false
-	r.scheduled, r.alreadyDue, r.hasDeliverAt = r.scheduled[:0], false, false
+	r.deliverAt, r.identified, r.routesNow = "", false, false
+	r.scheduled, r.alreadyDue, r.pastDue, r.hasDeliverAt = r.scheduled[:0], false, false, false
 }
 
 // older returns the queue that was created first. Callers use it to choose between queues in the

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
@@ -26,12 +27,12 @@ const (
 
 // tracer runs a router of its own and records what it matches. It only reads the state.
 type tracer struct {
-	router    router
-	message   *Publish
-	now       int64
-	realNow   int64
-	schedules bool // queues keep early messages
-	result    Trace
+	router  router
+	message *Publish
+	now     int64
+	realNow int64
+	level   uint16
+	result  Trace
 
 	unique bool // the message is assumed not to be a duplicate
 
@@ -58,7 +59,7 @@ func newTracer(p *Publish) *tracer {
 }
 
 func (t *tracer) run(s *state, now int64) Result {
-	t.now, t.realNow, t.schedules = now, now+s.realTime.Offset(now), s.featureLevel >= feature.ScheduledJobs
+	t.now, t.realNow, t.level = now, now+s.realTime.Offset(now), s.featureLevel
 	e, r := s.checkPublish(t.message, 0)
 	switch {
 	case r.Code == AccessRefused:
@@ -74,6 +75,8 @@ func (t *tracer) run(s *state, now int64) Result {
 		t.route(e, fromPublisher)
 		if s.featureLevel < feature.ScheduledJobs {
 			t.delayUntilHeader(s.featureLevel)
+		} else if t.afterDelay && s.routesDelayed(e) {
+			t.scheduleAll()
 		}
 	}
 	t.result.ExchangeCount = len(t.pending)
@@ -93,6 +96,19 @@ func (t *tracer) delayUntilHeader(level uint16) {
 	}
 	for i := range r.Queues {
 		r.Queues[i].AfterDelay = r.Delay > 0
+	}
+}
+
+// scheduleAll moves a delay from the first exchange to the queues, as router.scheduleAll does.
+func (t *tracer) scheduleAll() {
+	if !allCanSchedule(t.router.queues) || slices.ContainsFunc(t.pending, func(e *exchange) bool { return e.kind == route.DelayedMessage }) {
+		return
+	}
+	for i := range t.result.Exchanges {
+		t.result.Exchanges[i].Delays, t.result.Exchanges[i].AfterDelay = false, false
+	}
+	if len(t.router.queues) == 0 {
+		t.result.Delay = 0
 	}
 }
 
@@ -247,8 +263,8 @@ func (t *tracer) reachQueue(q *queue) (listed, repeat bool) {
 	t.router.queues = append(t.router.queues, q)
 	outcome, count := TraceEnqueued, &t.result.Enqueued
 	var early int64
-	if header := q.rules.DeliverAtHeader; header != "" && t.schedules && !t.afterDelay {
-		early = deliverat.Delay(t.message.Properties, header, t.realNow, feature.ScheduledJobs)
+	if header := q.rules.DeliverAtHeader; header != "" && t.level >= feature.ScheduledJobs && !t.afterDelay {
+		early = deliverat.Delay(t.message.Properties, header, t.realNow, t.level)
 	}
 	switch {
 	case early > 0: // the queue's rules apply only when it is due

@@ -13,13 +13,15 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/delayid"
 )
 
-// A queue with deliver-at-header keeps a message as scheduled until the time in that header. The
-// message is routed only once, and the queue's rules apply when it is due. See schedule_queue.go.
+// A queue keeps a message as scheduled until its x-delay ends, or until the time in the queue's
+// deliver-at-header. The message is routed only once, and the queue's rules apply when it is due. See
+// schedule_queue.go.
 
 // scheduledCopy is a queue for which the message that was just routed is ms early.
 type scheduledCopy struct {
 	target *queue
 	ms     int64
+	header string // that has the due time; "" for x-delay
 }
 
 func (q *queue) canSchedule() bool { return q.stream == nil && q.mqtt == nil && !q.isDelayQueue() }
@@ -37,12 +39,17 @@ func (r *router) separateEarly(properties []byte, now int64, level uint16) {
 			ms = deliverat.Delay(properties, header, now, level)
 		}
 		if ms == 0 {
-			r.alreadyDue = true
+			_, value, _ := table.Header(properties, header)
+			r.alreadyDue, r.pastDue = true, r.pastDue || len(value) > 0
 			return false
 		}
-		r.scheduled = append(r.scheduled, scheduledCopy{q, ms})
+		r.scheduled = append(r.scheduled, scheduledCopy{q, ms, header})
 		return true
 	})
+	r.sortScheduled()
+}
+
+func (r *router) sortScheduled() {
 	slices.SortFunc(r.scheduled, func(a, b scheduledCopy) int { return cmp.Compare(a.target.number, b.target.number) })
 }
 
@@ -53,7 +60,7 @@ func (s *state) scheduleRouted(e *exchange, p *Publish, body []byte) (q *queue) 
 	replaced, identified := s.claimDelayID(in)
 	for _, early := range s.router.scheduled {
 		q = s.scheduleQueueOf(early.target, scheduleKey{exchange: e.name})
-		s.appendContent(q, c, early.ms, early.target.rules.DeliverAtHeader)
+		s.appendContent(q, c, early.ms, early.header)
 		if identified {
 			s.identifyLast(in, q, s.router.id, s.router.origin)
 		}
@@ -174,7 +181,8 @@ func (s *state) applySchedule(c *Schedule) Result {
 // message, the leader has found capacity. A refusal would let busy publishers keep the message out.
 func (s *state) releaseScheduled(q *queue, c *Release, body []byte) Result {
 	p, target := c.Message, q.target
-	if header := target.rules.DeliverAtHeader; header != "" { // the offset of real time may have been corrected
+	delayed := s.awaitsDelay(q, p.Properties)
+	if header := target.rules.DeliverAtHeader; header != "" && !delayed { // the offset of real time may have been corrected
 		if ms := deliverat.Delay(p.Properties, header, s.realNow(), s.featureLevel); ms > 0 {
 			return s.delayAgain(q, c, body, ms, header)
 		}
@@ -185,7 +193,7 @@ func (s *state) releaseScheduled(q *queue, c *Release, body []byte) Result {
 		fresh, _ = s.filterDuplicates(fresh, p.Properties, uint64(len(body)))
 	}
 	if len(fresh) > 0 {
-		p.Properties = delayid.MarkReleased(p.Properties, s.messageID(s.entry.position))
+		p.Properties = s.markDue(p.Properties, delayed)
 		sequence := target.messages.NextSequence()
 		s.enqueueRouted(target, &p)
 		if q.messages.Deliveries(c.Sequence) > 0 && target.messages.CountDelivery(sequence, true) {
@@ -221,7 +229,11 @@ func (s *state) moveScheduled(q *queue, m *Moved, limits *moveLimits) Result {
 	}
 	s.steps.beginFrom(MessageMoved, "", q, m.Sequence, p, s.uploads.Body(p))
 	defer s.steps.end(Result{})
-	s.appendDelayed(s.admittedQueueOf(to, p), p, s.uploads.Body(p), due-max(s.clock, 1), "")
+	admitted := s.admittedQueueOf(to, p)
+	s.appendDelayed(admitted, p, s.uploads.Body(p), due-max(s.clock, 1), "")
+	if id, origin, ok := s.delayIDs.At(delayid.Place{Queue: q.number, Sequence: m.Sequence}); ok && s.featureLevel >= feature.DueTimes {
+		s.identifyLast(admitted.delayScope(), admitted, id, origin)
+	}
 	s.removeDelayed(q, m.Sequence, removal.Forwarded)
 	s.counters.routed++
 	s.counters.moved++

@@ -20,7 +20,7 @@ const MaxScheduledSequence = 1<<16 - 1
 // scheduleKey is what the messages of a schedule queue have in common.
 type scheduleKey struct {
 	exchange string
-	admitted bool // they have been in a queue before, so they have no IDs and are not deduplicated
+	admitted bool // they have been in a queue before, so they are not deduplicated
 }
 
 // scheduleTargetArguments holds the name of a schedule queue's second argument, by scheduleKey.admitted.

@@ -22,11 +22,11 @@ func (w *harness) jobQueue(name string, arguments []byte) uint64 {
 
 // job returns a message whose header eta is 100 ms ahead.
 func (w *harness) job(exchange, key, body string) *Publish {
-	return withHeaders(exchange, key, body, "eta", w.now+100)
+	return withHeaders(exchange, key, body, "eta", w.in(100))
 }
 
 func (w *harness) jobWithID(exchange, key, body, id string) *Publish {
-	return withHeaders(exchange, key, body, "eta", w.now+100, "x-delay-id", id)
+	return withHeaders(exchange, key, body, "eta", w.in(100), "x-delay-id", id)
 }
 
 // scheduledBodies returns the bodies of a queue's scheduled messages.
@@ -80,7 +80,7 @@ func TestEachQueueDecidesAboutItsCopy(t *testing.T) {
 	soon, late, plain := w.jobQueue("soon", nil), w.queue("late"), w.queue("plain")
 	w.do(deliverAtPolicy("late", "due"), PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "late"},
 		PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "plain"})
-	p := withHeaders("amq.fanout", "", "m", "eta", "1970-01-01T00:00:01.010", "due", w.now+20)
+	p := withHeaders("amq.fanout", "", "m", "eta", "1970-01-01T00:00:01.010", "due", w.in(20))
 	trace, _ := w.Trace(p, w.now)
 	w.is("traced queues", trace.Queues, []TracedQueue{{"late", TraceEnqueued, true}, {"plain", TraceEnqueued, false}, {"soon", TraceEnqueued, true}})
 	w.is("published", w.one(p), Result{Routed: 3})
@@ -91,7 +91,7 @@ func TestEachQueueDecidesAboutItsCopy(t *testing.T) {
 	w.releaseDue(10)
 	w.is("after 21 ms", w.bodies(late), "m")
 	w.do(PutLimit{Vhost: 1, Name: "max-messages", Value: 5})
-	w.wantNack(w.one(withHeaders("amq.fanout", "", "m", "eta", w.now+9, "due", w.now+9)), "max-messages")
+	w.wantNack(w.one(withHeaders("amq.fanout", "", "m", "eta", w.in(9), "due", w.in(9))), "max-messages")
 }
 
 func TestRemovalsIncludeScheduledJobs(t *testing.T) {
@@ -188,8 +188,8 @@ func TestQueueRulesApplyWhenAJobIsDue(t *testing.T) {
 func TestScheduleTakesEarlyMessagesFromTheQueue(t *testing.T) {
 	w := newTarget(t)
 	q := w.one(PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: encodeTable("x-delivery-limit", int32(1), "x-max-length", int32(9))}).Queue
-	w.do(w.job("", "q", "requeued"), w.jobWithID("", "q", "claimed", "a"), withHeaders("", "q", "due", "eta", w.now-1),
-		withHeaders("", "q", "delayed", "eta", w.now+100, "x-delay", int32(-5)))
+	w.do(w.job("", "q", "requeued"), w.jobWithID("", "q", "claimed", "a"), withHeaders("", "q", "due", "eta", w.in(-1)),
+		withHeaders("", "q", "delayed", "eta", w.in(100), "x-delay", int32(-5)))
 	w.do(Settle{Queue: q, Kind: Return, Runs: []Run{{From: 1, To: 1}}}, Claim{Queue: q, Runs: []Run{{From: 2, To: 2}}},
 		deliverAtPolicy("q", "eta"), PutLimit{Vhost: 1, Name: "max-messages", Value: 1})
 	w.is("the dispatcher is told", w.observed.Limited, []uint64{q})
@@ -229,7 +229,6 @@ func TestMovedAndRestoredJobsKeepTheirDueTime(t *testing.T) {
 	w.is("moved", move(to), Result{Routed: 1})
 	w.is("restored", restore("to").Messages, uint64(1))
 	w.is("scheduled", []string{w.scheduledBodies(from), w.scheduledBodies(to)}, []string{"", "moved restored"})
-	w.is("IDs", w.delayIDs(), 0)
 	for _, step := range []struct {
 		ms   int64
 		want string
@@ -247,7 +246,7 @@ func TestIDsCoverEveryCopy(t *testing.T) {
 	w.do(w.jobWithID("amq.fanout", "k", "v2", "id"))
 	w.is("replaced", []string{w.scheduledBodies(a), w.scheduledBodies(b)}, []string{"v2", ""})
 	w.do(withHeaders("amq.fanout", "k", "v3", "x-delay", int32(9), "x-delay-id", "id"))
-	w.is("replaced by a message that the exchange holds", w.scheduledBodies(a), "")
+	w.is("replaced by a message with x-delay", w.scheduledBodies(a), "v3")
 	w.do(PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "b"}, w.jobWithID("amq.fanout", "k", "v4", "id"),
 		DeleteBinding{Vhost: 1, Source: "amq.fanout", Destination: "a"})
 	w.is("cancelled", w.one(withHeaders("amq.fanout", "k", "", "x-delay-cancel", "id")), Result{Routed: 2})
@@ -259,11 +258,11 @@ func TestCopiedIDReplacesNoOtherJob(t *testing.T) {
 		w := newTarget(t)
 		q := w.jobQueue("q", nil)
 		send := func(body string, waits bool, released []byte) {
-			header, value := "eta", w.now+100
+			header, value := "eta", w.in(100)
 			if name == "x-delay" {
-				header, value = name, 100
+				header, value = name, "100"
 			} else if !waits {
-				value = w.now - 1
+				value = w.in(-1)
 			}
 			w.do(withHeaders("", "q", body, header, value, "x-delay-id", "id", delayid.ReleasedHeader, string(released)))
 		}
@@ -328,7 +327,7 @@ func TestFullScheduleQueueIsContinued(t *testing.T) {
 	w := newTarget(t)
 	q := w.jobQueue("q", nil)
 	w.do(w.jobWithID("", "q", "first", "a"))
-	w.do(slices.Repeat([]Command{withHeaders("", "q", "", "eta", w.now+999)}, MaxScheduledSequence-1)...)
+	w.do(slices.Repeat([]Command{withHeaders("", "q", "", "eta", w.in(999))}, MaxScheduledSequence-1)...)
 	w.reload()
 	w.do(w.job("", "q", "last"), w.jobWithID("", "q", "replaced", "a"))
 	parts := w.ScheduleQueues(q)

@@ -37,7 +37,7 @@ func (s *state) requeue(q *queue, sequence uint64, kind SettleKind) {
 		counts.Failures = requeues
 	}
 	if limit := s.deliveryLimit(q); failed && limit >= 0 && int64(counts.Failures) > limit {
-		s.kill(q, sequence, DeliveryLimit)
+		s.kill(q, sequence, DeliveryLimit, removal.DeliveryLimit)
 		s.counters.overDeliveryLimit++
 		return
 	}
@@ -97,16 +97,25 @@ func (s *state) applySettle(c *Settle) Result {
 		n = s.removeRuns(q, c.Runs, removal.Acknowledged)
 		s.counters.acknowledged += n
 		s.steps.removed(MessageAcknowledged, "", q, c.Runs, n)
+	case Undeliverable:
+		n = s.removeRuns(q, c.Runs, removal.ShovelUnroutable)
+		s.counters.discarded += n
+		s.steps.removed(MessageDeleted, "the destination of a shovel has no queue for it", q, c.Runs, n)
 	case Reject:
+		why := removal.Rejected
+		if q.mqtt != nil { // Warren rejects it, because MQTT clients cannot
+			why = removal.Undeliverable
+		}
 		if q.rules.DeadLetter {
-			n = s.rejectRuns(q, c.Runs)
+			n = s.rejectRuns(q, c.Runs, why)
 		} else {
-			n = s.removeRuns(q, c.Runs, removal.Rejected)
+			n = s.removeRuns(q, c.Runs, why)
 			s.countDeaths(q, Rejected, n)
 			s.steps.removed(MessageRejected, s.steps.deathReason(q, Rejected), q, c.Runs, n)
 		}
 		s.counters.rejected += n
 	case Return, Requeue, Unseen:
+		why := q.evictionReason()
 		for _, r := range c.Runs {
 			for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
 				s.requeue(q, at, c.Kind)
@@ -114,8 +123,9 @@ func (s *state) applySettle(c *Settle) Result {
 			}
 		}
 		s.counters.returned += n
-		s.enforceLimits(q)
+		s.enforceLimits(q, why)
 	case Unclaim:
+		why := q.evictionReason()
 		for _, r := range c.Runs {
 			for at, ok := q.messages.Next(r.From); ok && at <= r.To; at, ok = q.messages.Next(at + 1) {
 				if q.messages.Unclaim(at) {
@@ -123,7 +133,7 @@ func (s *state) applySettle(c *Settle) Result {
 				}
 			}
 		}
-		s.enforceLimits(q)
+		s.enforceLimits(q, why)
 	}
 	return Result{Messages: n}
 }

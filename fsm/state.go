@@ -42,6 +42,7 @@ type state struct {
 	abandoned       map[uint64]*queue         // auto-delete queues that await their consumers' return
 	trashHolders    map[uint64]*queue         // see trash.go
 	streams         map[uint64]*queue
+	dueHeaders      dueHeaders
 	events          recorder
 	exchanges       cowlist.List[exchange]
 	bindings        cowlist.List[binding]
@@ -229,14 +230,15 @@ type queue struct {
 	inAll            *list.Element        // element in state.byNumber
 	inTransient      *list.Element        // element in state.drop.queues
 	inExclusive      *list.Element
-	visited          uint64   // last routing pass that reached the queue, so several bindings enqueue one copy
-	trashParts       int32    // parts of trash entries whose messages are in this queue's files
-	inDelayOrder     int32    // position in vhost.delayOrder plus one; 0 if not listed
-	inScheduleSets   [2]int32 // positions of a schedule queue, by scheduleRole
-	touched          bool     // the current entry modified the queue; listed in state.touched
-	timed            bool     // the queue has messages that may expire; listed in state.timed
-	grown            bool     // the current entry added messages; listed in applyContext.grown
-	died             bool     // the current entry produced dead letters; listed in applyContext.died
+	visited          uint64         // last routing pass that reached the queue, so several bindings enqueue one copy
+	trashParts       int32          // parts of trash entries whose messages are in this queue's files
+	inDelayOrder     int32          // position in vhost.delayOrder plus one; 0 if not listed
+	inScheduleSets   [2]int32       // positions of a schedule queue, by scheduleRole
+	touched          bool           // the current entry modified the queue; listed in state.touched
+	timed            bool           // the queue has messages that may expire; listed in state.timed
+	grown            bool           // the current entry added messages; listed in applyContext.grown
+	died             bool           // the current entry produced dead letters; listed in applyContext.died
+	evictsFor        removal.Reason // scratch: the evictionReason before the current enqueue
 	gone             bool
 }
 

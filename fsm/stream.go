@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"math"
+
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/removal"
@@ -37,7 +39,7 @@ func (s *state) forgetStream(q *queue) {
 
 // keptSegment returns the argument of msgstore.Queue.KeepSegment for a stream.
 func (s *state) keptSegment(q *queue) uint64 {
-	if value, _ := s.parameters.Get(0, "", RabbitMQDefaultsParameter); value != "true" || s.featureLevel < feature.StreamSegments {
+	if !s.hasRabbitMQDefaults() || s.featureLevel < feature.StreamSegments {
 		return 0
 	}
 	return uint64(q.rules.SegmentBytes)
@@ -75,6 +77,26 @@ func (s *state) trimStream(q *queue, limit uint64) (removed uint64) {
 	}
 	s.noteStreamSize(q)
 	return removed
+}
+
+// retention holds what decides which messages a stream keeps. As unsigned, -1 for no limit is the highest value.
+type retention struct{ ms, bytes, segment uint64 }
+
+func (q *queue) retention() retention {
+	return retention{uint64(q.rules.TTL), uint64(q.rules.RetainBytes), q.messages.Segment()}
+}
+
+func (r retention) isShorterThan(before retention) bool {
+	return r.ms < before.ms || r.bytes < before.bytes || r.segment < before.segment
+}
+
+// trashBeyondRetention moves the messages that a shortened retention no longer covers to the trash.
+func (s *state) trashBeyondRetention(q *queue) {
+	if _, kept := s.trashOrigin(q, removal.OverLimit); kept {
+		first := q.messages.FirstRetained(q.rules.RetainBytes, s.clock)
+		s.trimmed += s.removeExcept(q, []Run{{From: first, To: math.MaxInt64}}, removal.OverLimit)
+		s.touch(q)
+	}
 }
 
 // noteStreamSize lists a stream in s.overfull while it exceeds its size limit.

@@ -116,10 +116,10 @@ func TestFullStreamIsNotTheLongestBacklog(t *testing.T) {
 	w.is("longest", w.one(Publish{Vhost: 1, Exchange: "amq.fanout", Body: []byte("c")}).Longest, Backlog{Queue: q, Bytes: 1, Stored: 61})
 }
 
-func TestLoweredSizeLimitIsEnforcedInSteps(t *testing.T) {
+func TestLoweredSizeLimitIsEnforcedInStepsWithoutATrash(t *testing.T) {
 	w, s := newStreamHarness(t)
 	w.do(slices.Repeat([]Command{Publish{Vhost: 1, RoutingKey: "s"}}, 5000)...)
-	w.do(catchAll(encodeTable("max-length-bytes", int32(0))))
+	w.do(PutTrashTime{Vhost: 1}, catchAll(encodeTable("max-length-bytes", int32(0))))
 	w.is("the leader is told", w.observed.Overfull, true)
 	w.reload()
 	w.is("overfull", w.Overfull(), []uint64{s})

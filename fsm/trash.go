@@ -8,6 +8,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/tables/trash"
+	mqtt "github.com/warrenmq/warren/protocol/mqtt/topic"
 )
 
 // Trashed messages stay in the files of the queue that they have left. When such a queue is removed, a
@@ -24,24 +25,56 @@ const (
 
 // trashOrigin reports whether the trash keeps the messages that leave q for a reason.
 func (s *state) trashOrigin(q *queue, why removal.Reason) (o trash.Origin, kept bool) {
+	if !why.Restorable(s.featureLevel) {
+		return o, false
+	}
 	if q.target != nil {
 		q = q.target
 	}
-	kept = why.Restorable() && s.featureLevel >= feature.Trash && s.trash.Time(q.vhost.number) > 0 &&
-		q.durable && q.stream == nil && q.mqtt == nil && !q.isDelayQueue()
-	return trash.Origin{Vhost: q.vhost.number, Queue: q.number, Name: q.name, Arguments: q.arguments, Reason: why}, kept
+	if !s.trashTakesFrom(q, why) {
+		return o, false
+	}
+	o = trash.Origin{Vhost: q.vhost.number, Queue: q.number, Name: q.name, Arguments: q.arguments, Reason: why}
+	client, isSession := "", false
+	if why == removal.SessionExpired || why == removal.SessionDeleted {
+		client, isSession = mqtt.ClientOf(q.name)
+	}
+	switch {
+	case q.isDelayQueue():
+		o.Queue, o.Name, o.Arguments = 0, q.delayingName(""), nil
+	case isSession:
+		o.Queue, o.Name, o.Arguments = 0, client, nil
+	case q.draining && s.trash.HasDeletion(o): // one restore must bring back all messages of a deleted queue
+		o.Reason = removal.Deleted
+	}
+	return o, true
+}
+
+// trashTakesFrom is trashOrigin for a restorable reason and a queue that has no target.
+func (s *state) trashTakesFrom(q *queue, why removal.Reason) bool {
+	switch {
+	case s.trash.Time(q.vhost.number) == 0:
+		return false
+	case s.featureLevel < feature.FullTrash:
+		return q.durable && q.stream == nil && q.mqtt == nil && !q.isDelayQueue()
+	case q.exclusive || q.forQoS0:
+		return false
+	}
+	// A client that declares a non-durable queue expects its messages to end with it.
+	return q.durable || why.Recurs() && why != removal.Transient
 }
 
 // addToTrash calls fill, which must move at least one message of q to the batch.
 func (s *state) addToTrash(q *queue, o trash.Origin, fill func(*msgstore.Batch)) {
-	if s.trash.Add(o, trash.Part{Queue: q.number, Scheduled: q.scheduleKey != nil, Last: q.messages.Last()}, s.clock, fill) {
+	scheduled := q.scheduleKey != nil || q.isDelayQueue() && q.target == nil
+	if s.trash.Add(o, trash.Part{Queue: q.number, Scheduled: scheduled, Last: q.messages.Last()}, q.trashParts > 0, s.clock, fill) {
 		q.trashParts++
 	}
 }
 
-// closeTrash must follow a command that has added to the trash.
+// closeTrash must follow a command that has added an entry to the trash.
 func (s *state) closeTrash() {
-	entries, messages := s.trash.Close()
+	entries, messages := s.trash.Close(s.featureLevel)
 	s.trashDeletions[TrashForCount].add(entries, messages)
 }
 
@@ -123,55 +156,6 @@ func (s *state) trashPart(number uint64) (*trash.Entry, *trash.Part) {
 func (s *state) takeFromTrash(e *trash.Entry, p *trash.Part, sequence uint64, restored bool) {
 	s.touch(s.storedQueue(p.Queue))
 	s.trash.Take(e, p, sequence, restored, s.clock)
-}
-
-// restoreTrashed is move for a message of an entry.
-func (s *state) restoreTrashed(e *trash.Entry, part *trash.Part, m *Moved, limits *moveLimits) Result {
-	p, to := &m.Message, s.queues[m.To]
-	switch {
-	case !part.Messages.Has(m.Sequence):
-		return Result{}
-	case !s.uploads.HasBody(p):
-		return incompleteUpload(p)
-	case to == nil || to.vhost.number != e.Vhost || to.isDelayQueue():
-		return deletedQueue(m.To)
-	}
-	if r := s.checkRestore(part, to, s.sizeOf(p, 1), limits); r.Code != OK {
-		return r
-	}
-	s.steps.begin(MessagePublished, "from the trash", to.vhost, p, s.uploads.Body(p))
-	defer s.steps.end(Result{})
-	if part.Scheduled {
-		s.scheduleAdmitted(to, p, part.Messages.Due(m.Sequence)-max(s.clock, 1))
-	} else {
-		s.entry.capacityChecked = true
-		s.enqueueRouted(to, p)
-		s.entry.capacityChecked = false
-	}
-	if to.rules.Expires > 0 { // its period may be about to end
-		s.renewLease(to)
-	}
-	s.takeFromTrash(e, part, m.Sequence, true)
-	return Result{Routed: 1}
-}
-
-// checkRestore returns why a queue cannot take a trashed message. Unlike a moved one, it adds to its vhost.
-func (s *state) checkRestore(from *trash.Part, to *queue, size msgstore.Sizes, limits *moveLimits) (r Result) {
-	limit, _, exceeded := to.vhost.exceededBy(to.vhost.usage.messages, size)
-	switch {
-	case limits.refusal.Code != OK: // no message overtakes a refused one
-		return limits.refusal
-	case from.Scheduled && !to.canSchedule():
-		return refuseScheduled(to)
-	case exceeded:
-		r = refuse(QueueFull, "the message would exceed the limit of vhost '%s' (%s)", to.vhost.name, limitTable[limit].name)
-	case from.Scheduled:
-		r = limits.checkScheduled(to, size.Bodies)
-	default:
-		r = limits.check([]*queue{to}, size)
-	}
-	limits.refusal = r
-	return r
 }
 
 // deleteCorruptTrash is applyDeleteCorrupt for a part of an entry.

@@ -6,14 +6,26 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/tables/trash"
 )
 
-// TrashEntry describes the restorable messages of one purge or deletion, or those that have exceeded the
-// delivery limit of one queue. Times are in Unix ms.
+// TrashSource is the kind of object that the messages of an entry have left.
+type TrashSource string
+
+// The values of TrashSource.
+const (
+	TrashFromQueue    TrashSource = "queue" // or stream
+	TrashFromExchange TrashSource = "exchange"
+	TrashFromSession  TrashSource = "session" // of MQTT
+)
+
+// TrashEntry describes the restorable messages of one purge or deletion, or those that have left one source
+// for one reason within an hour. Times are in Unix ms.
 type TrashEntry struct {
 	ID                     uint64
-	Vhost, Queue           string
+	Source                 TrashSource
+	Vhost, Name            string // Name is that of the queue or exchange, or the session's client ID
 	Arguments              []byte // of the queue
 	Reason                 string // one of DiscardReasons
 	Messages, Bytes        uint64 // that the entry has; Bytes counts their bodies
@@ -30,10 +42,20 @@ type TrashPart struct {
 	Last   uint64 // no message has a higher sequence
 }
 
+func sourceOf(o *trash.Origin) TrashSource {
+	switch {
+	case o.Queue != 0:
+		return TrashFromQueue
+	case o.Reason == removal.SessionExpired || o.Reason == removal.SessionDeleted:
+		return TrashFromSession
+	}
+	return TrashFromExchange
+}
+
 func (s *state) describeTrash(e *trash.Entry) TrashEntry {
 	real := func(at int64) int64 { return at + s.realTime.Offset(at) }
-	d := TrashEntry{ID: e.ID, Vhost: s.vhosts[e.Vhost].name, Queue: e.Name, Arguments: e.Arguments, Reason: e.Reason.String(),
-		Messages: e.Sizes.Count, Bytes: e.Sizes.Bodies, Received: e.Received, Restored: e.Restored,
+	d := TrashEntry{ID: e.ID, Source: sourceOf(&e.Origin), Vhost: s.vhosts[e.Vhost].name, Name: e.Name, Arguments: e.Arguments,
+		Reason: e.Reason.String(), Messages: e.Sizes.Count, Bytes: e.Sizes.Bodies, Received: e.Received, Restored: e.Restored,
 		Started: real(e.Started), Changed: real(e.Changed), Ends: real(s.trash.End(e))}
 	for _, p := range e.Parts {
 		if p.Scheduled {
@@ -90,6 +112,7 @@ type TrashTotals struct {
 	Entries         int
 	Messages, Bytes uint64 // Bytes counts their bodies
 	StoredBytes     uint64
+	ByReason        []uint64 // messages, for the first values of DiscardReasons
 	// Deleted is indexed by TrashCause, and counts since this node loaded its state.
 	Deleted [TrashForCount + 1]TrashDeletions
 }
@@ -100,12 +123,18 @@ func (m *Machine) TrashTotals() TrashTotals {
 	defer m.mu.RUnlock()
 	s := stateOf(m)
 	sizes := s.trash.Sizes()
-	return TrashTotals{len(s.trash.Entries()), sizes.Count, sizes.Bodies, sizes.Stored, s.trashDeletions}
+	return TrashTotals{len(s.trash.Entries()), sizes.Count, sizes.Bodies, sizes.Stored, s.trash.ByReason(), s.trashDeletions}
+}
+
+// TrashBounds is what the trash may use, in bytes.
+type TrashBounds struct {
+	Stored, Memory uint64 // of all entries
+	EntryMemory    uint64 // of each one
 }
 
 // TrashExcess returns the commands that delete the entries which have ended at a time on the cluster
-// clock, and then those for which the stored bytes or the memory would exceed the given bounds.
-func (m *Machine) TrashExcess(now int64, storedBytes, memory uint64) (commands []DeleteTrash) {
+// clock, and then those that exceed the bounds.
+func (m *Machine) TrashExcess(now int64, bounds TrashBounds) (commands []DeleteTrash) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	t := &stateOf(m).trash
@@ -120,16 +149,17 @@ func (m *Machine) TrashExcess(now int64, storedBytes, memory uint64) (commands [
 	}
 	stored := func(e *trash.Entry) uint64 { return e.Sizes.Stored }
 	used := func(e *trash.Entry) uint64 { return e.Memory(m.root == nil) }
-	var tooLarge []*trash.Entry // an entry that alone exceeds the memory must not displace others from the disk
+	// An entry that alone exceeds the memory must not displace others from the disk.
 	rest = slices.DeleteFunc(rest, func(e *trash.Entry) bool {
-		exceeds := stored(e) <= storedBytes && used(e) > memory
+		exceeds := stored(e) <= bounds.Stored && used(e) > min(bounds.Memory, bounds.EntryMemory)
 		if exceeds {
-			tooLarge = append(tooLarge, e)
+			of[TrashForMemory] = append(of[TrashForMemory], e)
 		}
 		return exceeds
 	})
-	of[TrashForDisk], rest = trash.Excess(rest, storedBytes, stored)
-	of[TrashForMemory], _ = trash.Excess(append(rest, tooLarge...), memory, used)
+	of[TrashForDisk], rest = trash.Excess(rest, bounds.Stored, stored)
+	forMemory, _ := trash.Excess(rest, bounds.Memory, used)
+	of[TrashForMemory] = append(of[TrashForMemory], forMemory...)
 	for cause, entries := range of {
 		c := DeleteTrash{Cause: TrashCause(cause)}
 		for _, e := range entries {

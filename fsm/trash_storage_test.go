@@ -28,7 +28,7 @@ type trashScript struct {
 	limited map[string]uint64 // by queue: the entry for messages over its delivery limit
 }
 
-var trashQueues = []string{"a", "b", "c"}
+var trashQueues = []string{"a", "b", "c", "stream"}
 
 func newTrashScript(t *testing.T, seed uint64) *trashScript {
 	s := &trashScript{script: newScript(MaxFeatureLevel(), 0), t: t, r: rand.New(rand.NewPCG(seed, 3)),
@@ -43,6 +43,10 @@ func (s *trashScript) declare(name string) {
 	arguments := encodeTable("x-delivery-limit", int32(0))
 	if name == "b" {
 		arguments = encodeTable("x-delivery-limit", int32(0), "x-max-priority", int32(3), "x-message-ttl", int32(60_000))
+	} else if name == "c" {
+		arguments = encodeTable("x-delivery-limit", int32(0), "x-max-priority", int32(3), "x-dead-letter-exchange", "missing")
+	} else if name == "stream" {
+		arguments = streamNamed(name).Arguments
 	}
 	s.add(PutQueue{Vhost: 1, Name: name, Durable: true, Arguments: arguments},
 		PutBinding{Vhost: 1, Source: "amq.fanout", Destination: name})
@@ -113,6 +117,7 @@ func (s *trashScript) step() {
 	switch op := s.r.IntN(12); {
 	case op < 4:
 		s.publishSome([]string{name, name, ""}[s.r.IntN(3)], 1+s.r.IntN([]int{5, 300, 700}[s.r.IntN(3)]))
+	case name == "stream" && (op < 7 || op == 8): // only its deletion removes messages
 	case op == 4:
 		s.add(Settle{Queue: queue, Runs: runs})
 		s.queued[name] = rest
@@ -127,7 +132,7 @@ func (s *trashScript) step() {
 		delete(s.limited, name)
 		s.declare(name)
 	case op == 8 && len(chosen) > 0 && s.trashed[s.limited[name]] == nil: // a later message could join in any order
-		s.add(Settle{Queue: queue, Kind: Return, Runs: runs})
+		s.failOrDeadLetter(name, runs)
 		s.newEntry(chosen)
 		s.queued[name], s.limited[name] = rest, s.lastID
 	case op == 9 && len(ids) > 0:
@@ -136,6 +141,22 @@ func (s *trashScript) step() {
 		delete(s.trashed, id)
 	case len(ids) > 0:
 		s.restoreSome(ids[s.r.IntN(len(ids))], name)
+	}
+}
+
+// failOrDeadLetter moves messages to the trash one at a time: those of "c" as unroutable dead letters, and
+// others by their delivery limit.
+func (s *trashScript) failOrDeadLetter(name string, runs []Run) {
+	queue := queueNamed(s.model, name)
+	s.add(Settle{Queue: queue, Kind: Return, Runs: runs})
+	dying, err := s.model.ReadDying(queue, 0, DyingSet{}, 1<<20, 1<<30)
+	must(s.t, err)
+	for step := range slices.Chunk(dying, 100) {
+		var commands []Command
+		for _, m := range step {
+			commands = append(commands, &DeadLetter{Queue: queue, Sequence: m.Sequence, Message: carried(m)})
+		}
+		s.add(commands...)
 	}
 }
 
@@ -299,7 +320,8 @@ func TestTrashSurvivesAPowerFailureAtAnyCall(t *testing.T) {
 func TestEndedEntriesFreeTheirFiles(t *testing.T) {
 	s, n := newTrashScript(t, 1), mustOpenLogged(t, vfs.NewMem())
 	s.publishSome("", 2000)
-	s.add(Purge{Queue: queueNamed(s.model, "a")}, DeleteQueue{Vhost: 1, Name: "b"}, DeleteQueue{Vhost: 1, Name: "c"})
+	s.add(Purge{Queue: queueNamed(s.model, "a")}, DeleteQueue{Vhost: 1, Name: "b"}, DeleteQueue{Vhost: 1, Name: "c"},
+		DeleteQueue{Vhost: 1, Name: "stream"})
 	stored := func() int64 {
 		must(t, n.follow(s.entries), n.snapshot())
 		n.compact(t)
@@ -307,7 +329,7 @@ func TestEndedEntriesFreeTheirFiles(t *testing.T) {
 		return size
 	}
 	before := stored()
-	s.add(DeleteTrash{Entries: []uint64{1, 2, 3}})
+	s.add(DeleteTrash{Entries: []uint64{1, 2, 3, 4}})
 	if after := stored(); before < 6000*10 || after > before/20 {
 		t.Errorf("the files have %d bytes with the entries, and %d without", before, after)
 	}
@@ -375,6 +397,30 @@ func TestForgedTrashIsRefused(t *testing.T) {
 	}
 }
 
+func TestManyShortQueuesFitTheTrash(t *testing.T) {
+	const queues, messages = 4, 50_000
+	n := mustOpenLogged(t, vfs.NewMem())
+	apply := func(commands ...Command) []Result {
+		results := applyNextEntry(t, 1, 1, commands, n.Machine)
+		n.index, _ = n.Applied()
+		return results
+	}
+	apply(raiseTo(MaxFeatureLevel())...)
+	for i := range queues {
+		q := apply(PutQueue{Vhost: 1, Name: fmt.Sprint(i), Durable: true})[0].Queue
+		apply(slices.Repeat([]Command{&Publish{Vhost: 1, RoutingKey: fmt.Sprint(i), Properties: []byte{0, 0}}}, messages)...)
+		must(t, n.snapshot())
+		apply(Purge{Queue: q})
+	}
+	bounds := TrashBounds{math.MaxInt64, 3 * queues * messages, math.MaxInt64}
+	before := n.TrashExcess(1, bounds)
+	must(t, n.snapshot())
+	if after := n.TrashExcess(1, bounds); len(before)+len(after) > 0 || stateOf(n.Machine).memory.Index > bounds.Memory {
+		t.Errorf("with 3 bytes a message, the excess is %v before a snapshot and %v after it, and the memory is %+v",
+			before, after, stateOf(n.Machine).memory)
+	}
+}
+
 // The head of a queue's index is on the heap until the first snapshot after a purge. The leader checks
 // the bounds before that, and must not delete an entry that will fit.
 func TestTrashMemoryIsJudgedAsAfterTheNextSnapshot(t *testing.T) {
@@ -394,11 +440,11 @@ func TestTrashMemoryIsJudgedAsAfterTheNextSnapshot(t *testing.T) {
 		}
 		must(t, n.snapshot())
 		apply(Purge{Queue: q[len(q)-1].Queue})
-		if excess := n.TrashExcess(1, math.MaxInt64, bound); c.fits && len(excess) > 0 {
+		if excess := n.TrashExcess(1, TrashBounds{math.MaxInt64, bound, bound}); c.fits && len(excess) > 0 {
 			t.Errorf("%s: before the snapshot, the excess is %v", name, excess)
 		}
 		must(t, n.snapshot())
-		if excess := n.TrashExcess(1, math.MaxInt64, bound); (len(excess) == 0) != c.fits {
+		if excess := n.TrashExcess(1, TrashBounds{math.MaxInt64, bound, bound}); (len(excess) == 0) != c.fits {
 			t.Errorf("%s: after the snapshot, the excess is %v", name, excess)
 		}
 	}

@@ -73,7 +73,7 @@ func (w *harness) trashed() string {
 	w.Helper()
 	var entries []string
 	for _, e := range slices.Backward(w.Trash()) {
-		text := e.Queue + " " + e.Reason + ":"
+		text := e.Name + " " + e.Reason + ":"
 		_, messages := trashedMessages(w, w.Machine, e.ID)
 		for _, k := range slices.Concat(messages...) {
 			text += " " + string(k.Body)
@@ -280,12 +280,12 @@ func TestTrashExcess(t *testing.T) {
 		w.now += 10
 	}
 	const unlimited = math.MaxUint64
-	w.is("within the bounds", w.TrashExcess(w.now, unlimited, unlimited), []DeleteTrash(nil))
-	w.is("disk", w.TrashExcess(w.now, 2500, unlimited), []DeleteTrash{{Cause: TrashForDisk, Entries: []uint64{3, 2}}})
-	w.is("no memory", w.TrashExcess(w.now, unlimited, 0), []DeleteTrash{{Cause: TrashForMemory, Entries: []uint64{1, 2, 3, 4}}})
+	w.is("within the bounds", w.TrashExcess(w.now, TrashBounds{unlimited, unlimited, unlimited}), []DeleteTrash(nil))
+	w.is("disk", w.TrashExcess(w.now, TrashBounds{2500, unlimited, unlimited}), []DeleteTrash{{Cause: TrashForDisk, Entries: []uint64{3, 2}}})
+	w.is("no memory", w.TrashExcess(w.now, TrashBounds{unlimited, 0, unlimited}), []DeleteTrash{{Cause: TrashForMemory, Entries: []uint64{1, 2, 3, 4}}})
 	w.do(PutTrashTime{Vhost: 1, Time: 30})
 	w.reload()
-	w.is("a shorter time", w.TrashExcess(w.now, unlimited, unlimited), []DeleteTrash{{Cause: TrashEnded, Entries: []uint64{1, 2}}})
+	w.is("a shorter time", w.TrashExcess(w.now, TrashBounds{unlimited, unlimited, unlimited}), []DeleteTrash{{Cause: TrashEnded, Entries: []uint64{1, 2}}})
 	w.is("only ended entries end", w.one(DeleteTrash{Cause: TrashEnded, Entries: []uint64{1, 3, 9}}).Routed, uint32(1))
 	w.do(DeleteTrash{Entries: []uint64{2, 3, 4}})
 	w.is("entries", w.TrashTotals().Entries, 0)

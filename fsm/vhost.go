@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
 	"github.com/warrenmq/warren/fsm/internal/rules/removal"
@@ -48,7 +49,11 @@ func (s *state) applyPutVhost(c *PutVhost) Result {
 	if c.Name == "" {
 		return refuse(PreconditionFailed, "a virtual host needs a name")
 	}
-	s.events.recordVhost(EventVhostCreated, s.createVhost(strings.Clone(c.Name)))
+	v := s.createVhost(strings.Clone(c.Name))
+	if s.featureLevel >= feature.RoutedDelays && s.hasRabbitMQDefaults() {
+		s.setVhostSettings(v, VhostSettings{DelayByExchange: true})
+	}
+	s.events.recordVhost(EventVhostCreated, v)
 	s.addEventExchange()
 	return Result{Created: true}
 }

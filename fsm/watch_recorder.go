@@ -189,9 +189,9 @@ func (r *stepRecorder) delayed(q *queue, id [2]uint64, ms int64, deliverAt strin
 	case !r.routing:
 	case deliverAt != "":
 		r.appended(MessageDelayed, fmt.Sprintf("the time in header '%s' is %d ms ahead", deliverAt, ms), q, id)
-	case q.scheduleKey != nil:
+	case q.scheduleKey != nil && q.scheduleKey.admitted:
 		r.appended(MessageDelayed, fmt.Sprintf("it is due in %d ms", max(ms, 0)), q, id)
-	case q.target != nil || r.steps[r.at].Event == MessageReleased:
+	case q.target != nil && q.scheduleKey == nil || r.steps[r.at].Event == MessageReleased:
 		r.appended(MessageDelayed, "a destination is full", q, id)
 	default:
 		r.appended(MessageDelayed, fmt.Sprintf("x-delay is %d ms", ms), q, id)

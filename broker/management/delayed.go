@@ -12,7 +12,7 @@ var (
 		}
 		return s.PermitExchange(auth.Read, c.args[1])
 	})
-	deleteDelayedOptions = options{keys: []string{"key", "headers", "body", "limit", "dry_run", "next", "upto"},
+	deleteDelayedOptions = options{keys: []string{"key", "headers", "body", "limit", "dry_run", "next", "upto", "trash"},
 		redundant: moveOptions.redundant}
 )
 

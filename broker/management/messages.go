@@ -382,6 +382,9 @@ func (b body) move(m *broker.Move) (err error) {
 	if len(m.Key) > fsm.MaxNameBytes {
 		return badRequest("to_key must not exceed %d bytes", fsm.MaxNameBytes)
 	}
+	if b["trash"] != nil && m.Target != broker.TargetNowhere {
+		return badRequest("trash does not apply to target %s", target)
+	}
 	return b.selection(m)
 }
 
@@ -411,7 +414,7 @@ func (b body) selection(m *broker.Move) (err error) {
 		return badRequest("headers must be a list of strings of the form NAME=VALUE or NAME")
 	}
 	m.Filter = filterOf(key, inBody, headers)
-	for name, to := range map[string]*bool{"restore": &m.Restore, "dry_run": &m.DryRun, "evict": &m.Evict} {
+	for name, to := range map[string]*bool{"restore": &m.Restore, "dry_run": &m.DryRun, "evict": &m.Evict, "trash": &m.Restorable} {
 		if b[name] == "" {
 			return badRequest("%s must be true or false, not an empty string", name)
 		}

@@ -83,7 +83,7 @@ var (
 		redundant: []string{"queue", "payload_file"},
 	}
 	moveOptions = options{
-		keys:      []string{"target", "to", "to_key", "restore", "key", "headers", "limit", "dry_run", "next", "upto", "body", "evict"},
+		keys:      []string{"target", "to", "to_key", "restore", "key", "headers", "limit", "dry_run", "next", "upto", "body", "evict", "trash"},
 		redundant: []string{"matched", "moved", "held", "kept", "reason", "scheduled"}, // clients may echo these from the previous response
 	}
 )

@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	readTrash = requirement{role: auth.Administrator, text: "tag administrator, read on the name of the entry's queue"}
+	readTrash = requirement{role: auth.Administrator, text: "tag administrator, read on the name of the entry's queue or exchange"}
 
 	restoreTrashOptions = options{keys: []string{"to", "limit", "next", "upto"},
 		redundant: []string{"restored", "kept", "reason", "entry"}}
@@ -35,7 +35,8 @@ func trashRoutes() []route {
 func timeText(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.RFC3339Nano) }
 
 func trashObject(e *fsm.TrashEntry) object {
-	return object{"id": e.ID, "vhost": e.Vhost, "queue": e.Queue, "arguments": fromTable(e.Arguments), "reason": e.Reason,
+	return object{"id": e.ID, "vhost": e.Vhost, "source": string(e.Source), "queue": e.Name,
+		"arguments": fromTable(e.Arguments), "reason": e.Reason,
 		"messages": e.Messages, "message_bytes": e.Bytes, "messages_scheduled": e.Scheduled, "received": e.Received,
 		"restored": e.Restored, "started": timeText(e.Started), "changed": timeText(e.Changed), "ends": timeText(e.Ends)}
 }
@@ -115,11 +116,17 @@ func (c *call) restoreTrash() error {
 		return err
 	}
 	m := broker.Move{Trash: e.ID}
-	if m.To, err = b.text("to", e.Queue); err != nil {
+	if m.To, err = b.text("to", ""); err != nil {
 		return err
 	}
-	if m.To == "" {
-		return badRequest("to must not be empty; leave it out to restore to queue '%s'", e.Queue)
+	switch {
+	case m.To != "":
+	case e.Source != fsm.TrashFromQueue:
+		return badRequest("the messages are from %s '%s', so the key to must name a queue for them", e.Source, e.Name)
+	case b["to"] != nil:
+		return badRequest("to must not be empty; leave it out to restore to queue '%s'", e.Name)
+	default:
+		m.To = e.Name
 	}
 	if err := b.selection(&m); err != nil {
 		return err

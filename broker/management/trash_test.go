@@ -49,6 +49,58 @@ func TestTrashRefusesBadRequestsAndKeepsItsMessages(t *testing.T) {
 	})
 }
 
+func TestEntryOfAnExchangeNeedsADestination(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		const restore = "/api/trash/%2F/1/restore"
+		w.stepsThroughFollower([]step{
+			{"PUT", "/api/queues/%2F/later", `{"durable":true}`, 201, ""},
+			{"PUT", "/api/exchanges/%2F/later", `{"type":"x-delayed-message","arguments":{"x-delayed-type":"direct"}}`, 201, ""},
+			{"POST", "/api/exchanges/%2F/later/publish", message("k", `{"headers":{"x-delay":60000}}`), 200, "routed"},
+			{"DELETE", "/api/exchanges/%2F/later", "", 204, ""},
+			{"GET", "/api/trash/%2F/1", "", 200, `"source":"exchange"`},
+			{"POST", restore, `{}`, 400, "from exchange 'later', so the key to must name a queue"},
+			{"POST", restore, `{"to":"later"}`, 200, `"restored":1`},
+			{"GET", "/api/queues/%2F/later", "", 200, `"messages_scheduled":1`},
+		})
+	})
+}
+
+func TestSelectedMessagesCanGoToTheTrash(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.purge(0)
+		for range 3 {
+			w.publish("v", "q")
+		}
+		const move = "/api/queues/v/q/move"
+		w.stepsThroughFollower([]step{
+			{"POST", move, `{"target":"first_queue","trash":true}`, 400, "trash does not apply"},
+			{"POST", move, `{"target":"nowhere","limit":1}`, 200, `"moved":1`},
+			{"GET", "/api/trash", "", 200, "[]"},
+			{"POST", move, `{"target":"nowhere","limit":1,"trash":true}`, 200, `"moved":1`},
+			{"POST", move, `{"target":"nowhere","trash":true}`, 200, `"moved":1`},
+			{"GET", "/api/trash/v/1", "", 200, `"reason":"selected","received":2`},
+		})
+		w.root.Expect("GET", "/metrics", "", 200, `warren_trash_reason_messages{reason="selected"} 2`)
+	})
+}
+
+func TestDeletedQueueIsRestoredWithItsWaitingDeadLetters(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world) {
+		w.root.Must("PUT", "/api/vhosts/v", "")
+		w.root.Must("PUT", "/api/queues/v/q", `{"durable":true,"arguments":{"x-queue-type":"quorum","x-dead-letter-exchange":"typo",
+			"x-dead-letter-strategy":"at-least-once","x-overflow":"reject-publish"}}`)
+		for range 10 {
+			w.publish("v", "q")
+		}
+		w.root.Must("POST", "/api/queues/v/q/get", `{"count":6,"ackmode":"reject_requeue_false","encoding":"auto"}`)
+		advance(5*time.Minute + 700*time.Millisecond) // the retries have become rare
+		w.root.Must("DELETE", "/api/queues/v/q", "")
+		w.root.Must("PUT", "/api/queues/v/q", `{"durable":true}`)
+		advance(100 * time.Millisecond)
+		w.root.Expect("POST", "/api/trash/v/1/restore", `{}`, 200, `"restored":10`)
+	})
+}
+
 func TestTrashTime(t *testing.T) {
 	inWorld(t, func(_ *testing.T, w *world) {
 		w.purge(1)

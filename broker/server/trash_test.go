@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -91,19 +92,27 @@ func TestTrashDoesNotKeepAFollowerOut(t *testing.T) {
 	})
 }
 
-func TestTrashYieldsToAFollowersMemoryAlarm(t *testing.T) {
+func TestOnlyLargeEntriesYieldToAFollowersMemoryAlarm(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T) {
 		used := map[string]*atomic.Uint64{}
 		s := startSmallDisks(t, 3, func(c *server.Config) {
 			used[c.Cluster.NodeID] = new(atomic.Uint64)
-			c.Broker.Watermarks = broker.Watermarks{MaxMemory: 1 << 30, MemoryUsed: used[c.Cluster.NodeID].Load}
+			c.Broker.Watermarks = broker.Watermarks{MaxMemory: 48 << 20, MemoryUsed: used[c.Cluster.NodeID].Load}
 		})
 		leader, followers := s.Roles()
 		s.connect(leader)
 		s.publish(2)
 		s.purge()
-		s.expectTrash(2)
+		ch := s.dial(leader).Channel(1)
+		for i := range 300 { // each exchange has a hidden queue, which takes some KiB in the trash
+			name := fmt.Sprint("e", i)
+			ch.Call(&amqp091.ExchangeDeclare{Exchange: name, Type: "fanout"})
+			ch.Call(&amqp091.QueueBind{Queue: "q", Exchange: name})
+			ch.PutWith(name, "", "job", amqp091.Properties{Headers: amqp091.Map{"x-delay": int32(3600_000)}})
+		}
+		ch.Call(&amqp091.QueuePurge{Queue: "q"})
+		s.expectTrash(302)
 		used[followers[0].ID].Store(2 << 30)
-		s.expectTrash(0)
+		s.expectTrash(2)
 	})
 }

@@ -236,12 +236,12 @@ tests:
           - exp_labels: {severity: warning, warren_cluster: a}
             exp_annotations:
               summary: Warren cluster a drops messages
-              description: Dead letters or delayed messages matched no binding in the last 10 minutes, and are lost.
+              description: Dead letters or delayed messages matched no binding in the last 10 minutes. The trash may still have them.
               runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-dropped
           - exp_labels: {severity: warning, warren_cluster: b}
             exp_annotations:
               summary: Warren cluster b drops messages
-              description: Dead letters or delayed messages matched no binding in the last 10 minutes, and are lost.
+              description: Dead letters or delayed messages matched no binding in the last 10 minutes. The trash may still have them.
               runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-dropped
       - {alertname: WarrenMessagesDropped, eval_time: 20m, exp_alerts: []}
 
@@ -268,6 +268,24 @@ tests:
               description: Messages failed too often in a queue without a dead-letter exchange. The trash may still have them.
               runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-exceed-a-delivery-limit
       - {alertname: WarrenDeliveryLimitDiscards, eval_time: 20m, exp_alerts: []}
+
+  - name: the trash has messages that a lowered limit has evicted, until they are restored, and purged ones
+    interval: 1m
+    input_series:
+      - series: warren_trash_reason_messages{warren_cluster="a", job="warren", instance="a1", reason="over_limit"}
+        values: 40x9 0x9
+      - series: warren_trash_reason_messages{warren_cluster="a", job="warren", instance="a1", reason="purged"}
+        values: 7x19
+    alert_rule_test:
+      - alertname: WarrenTrashHasMessages
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, warren_cluster: a, reason: over_limit}
+            exp_annotations:
+              summary: Warren cluster a has moved messages to the trash
+              description: 40 messages are in the trash for the reason over_limit. Restore or delete them.
+              runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-in-the-trash
+      - {alertname: WarrenTrashHasMessages, eval_time: 12m, exp_alerts: []}
 
   - name: a link of cluster a keeps failing, and one of b has only just failed
     interval: 1m

@@ -16,6 +16,8 @@ const (
 	Unclaim     SettleKind = 3 // make a message that was reserved but not delivered available again
 	Requeue     SettleKind = 4 // like Return, but the delivery has not failed and is not counted
 	Unseen      SettleKind = 5 // like Requeue, but no application saw the delivery, so it has no backoff
+	// Undeliverable moves the message to the trash, because a shovel's destination has no queue for it.
+	Undeliverable SettleKind = 6
 )
 
 // Requeues reports whether k is Return, Requeue or Unseen.
@@ -27,6 +29,8 @@ func (k SettleKind) level() uint16 {
 		return feature.Requeue
 	case Unseen:
 		return feature.Clients
+	case Undeliverable:
+		return feature.FullTrash
 	}
 	return 0
 }
@@ -66,7 +70,7 @@ func (d *Decoder) Settle(s *Settle) {
 	d.ExpectArray(3)
 	s.Queue = d.Uint()
 	kind := d.Uint()
-	if kind > uint64(Unseen) {
+	if kind > uint64(Undeliverable) {
 		d.Fail()
 	}
 	s.Kind, s.Runs = SettleKind(kind), d.runs(s.Runs[:0])

@@ -109,6 +109,7 @@ const (
 	OpSetDefaultLogin       Opcode = 135
 	OpPutConsoleKey         Opcode = 136
 	OpLogOut                Opcode = 137
+	OpTrashMessages         Opcode = 138
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -225,6 +226,7 @@ func init() {
 		OpCountSubscription:     {level: feature.StreamProtocol, decode: decodeCountSubscription},
 		OpPutConsoleKey:         {level: feature.Logouts, decode: decodePutConsoleKey},
 		OpLogOut:                {level: feature.Logouts, decode: decodeLogOut},
+		OpTrashMessages:         {level: feature.FullTrash, decode: decodeTrashMessages},
 	}
 }
 

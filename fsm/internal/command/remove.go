@@ -78,6 +78,17 @@ func decodeDeleteMessages(d *Decoder) Command {
 	return &DeleteMessages{Queue: d.Uint(), Runs: d.runs(nil)}
 }
 
+// TrashMessages is like DeleteMessages, but the trash keeps the messages if it can.
+type TrashMessages DeleteMessages
+
+func (TrashMessages) opcode() Opcode { return OpTrashMessages }
+
+func (c TrashMessages) appendTo(b []byte) []byte { return DeleteMessages(c).appendTo(b) }
+
+func decodeTrashMessages(d *Decoder) Command {
+	return (*TrashMessages)(decodeDeleteMessages(d).(*DeleteMessages))
+}
+
 // DeleteCorrupt removes the messages in Runs, which no node can read. Unlike DeleteMessages, it also
 // removes claimed, dying and delayed messages, and those of a stream. None may be unacknowledged,
 // except in a stream. Result.Messages is the number removed, of which Result.Routed were claimed.

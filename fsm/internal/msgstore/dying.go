@@ -52,6 +52,21 @@ func (q *Queue) MarkDying(sequence uint64, reason uint8) bool {
 	return true
 }
 
+// revive undoes MarkDying for a message that is about to be trashed, and so needs no priority. The chunk
+// must be unpacked and not shared with a snapshot.
+func (q *Queue) revive(c *chunk, position int) {
+	s := &c.slots[position]
+	q.setState(c, position, s.state&^(slotDying|3<<slotReason))
+	c.dying.remove(position)
+	c.live.add(position)
+	q.census.add(s, 1)
+	q.count, q.bytes = q.count+1, q.bytes+uint64(s.body)
+	q.dying.count, q.dying.bytes = q.dying.count-1, q.dying.bytes-uint64(s.body)
+	if q.dying.from == c.first()+uint64(position) {
+		q.dying.from++
+	}
+}
+
 // DeathReason returns why a message is to be dead-lettered, as passed to MarkDying. ok is false if
 // the message does not await dead-lettering.
 func (q *Queue) DeathReason(sequence uint64) (reason uint8, ok bool) {

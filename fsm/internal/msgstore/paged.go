@@ -12,8 +12,12 @@ import (
 // defaultPageBytes is the size of a page of packed chunks, enough for about 100,000 messages.
 const defaultPageBytes = 1 << 20
 
-// pager moves the packed chunks of long queues from the heap to pages on disk. It writes only full
-// pages; the remainder stays on the heap.
+// minTrashPageBytes is the size of the smallest page of a trash. Many short ones would otherwise fill the
+// trash's share of the memory.
+const minTrashPageBytes = 16 << 10
+
+// pager moves the packed chunks of long queues from the heap to pages on disk. Except for a trash, it
+// writes only full pages; the remainder stays on the heap.
 type pager struct {
 	pages        *store.Pages
 	headMessages uint64 // number of messages at the head of a queue that stay on the heap
@@ -48,8 +52,9 @@ type relocation struct {
 // relocate writes a queue's packed chunks to memory-mapped pages and calls install for each page.
 // The chunks must not change meanwhile. before is the number of messages that precede the first
 // chunk. sparse, which may be nil, marks mostly unused pages; their chunks are rewritten so that
-// those pages can be freed. If a page cannot be written, the remaining chunks stay where they are.
-func (p *pager) relocate(chunks []*chunk, before uint64, sparse map[*store.Page]bool, install func([]relocation)) {
+// those pages can be freed. The last page has at least minBytes. If a page cannot be written, the
+// remaining chunks stay where they are.
+func (p *pager) relocate(chunks []*chunk, before uint64, minBytes int, sparse map[*store.Page]bool, install func([]relocation)) {
 	if p.lowSpace() {
 		return // do not use more space on a nearly full disk
 	}
@@ -58,7 +63,7 @@ func (p *pager) relocate(chunks []*chunk, before uint64, sparse map[*store.Page]
 	for _, c := range chunks {
 		head := before < p.headMessages
 		before += uint64(c.count)
-		if c.packed == nil || c.page == nil && head || c.page != nil && !sparse[c.page] {
+		if len(c.packed) == 0 || c.page == nil && head || c.page != nil && !sparse[c.page] {
 			continue
 		}
 		batch, size = append(batch, c), size+len(c.packed)
@@ -69,6 +74,10 @@ func (p *pager) relocate(chunks []*chunk, before uint64, sparse map[*store.Page]
 			return
 		}
 		batch, size = batch[:0], 0
+	}
+	if size >= minBytes {
+		p.writePage(batch, size, install)
+		return
 	}
 	var back []relocation // chunks that are left over do not fill a page, so they return to the heap
 	for _, c := range batch {
@@ -135,7 +144,7 @@ func (p *pager) pageOut(views []QueueView, withQueue func(uint64, func(*Queue)))
 	}
 	for i := range views {
 		v := &views[i]
-		fillsPage := v.trash != nil && v.trash.count*packedSlotBytes >= uint64(p.bytes)
+		fillsPage := v.trash != nil && v.trash.count*packedSlotBytes >= uint64(min(p.bytes, minTrashPageBytes))
 		if v.count > p.headMessages || fillsPage || slices.ContainsFunc(v.chunks, func(c *chunk) bool { return c.page != nil }) {
 			p.pageOutQueue(v.number, withQueue)
 		}
@@ -151,9 +160,9 @@ func (p *pager) exceedsHeap(messages int) bool { return p != nil && uint64(messa
 
 // pageOutQueue moves the packed index chunks of one queue to pages on disk. Its trash keeps no head.
 func (p *pager) pageOutQueue(number uint64, withQueue func(uint64, func(*Queue))) {
-	p.pageOutIndex(0, func(f func(*Queue)) { withQueue(number, f) })
+	p.pageOutIndex(0, p.bytes, func(f func(*Queue)) { withQueue(number, f) })
 	var visited uint64 // the version of the trash
-	p.pageOutIndex(p.headMessages, func(f func(*Queue)) {
+	p.pageOutIndex(p.headMessages, minTrashPageBytes, func(f func(*Queue)) {
 		withQueue(number, func(q *Queue) {
 			if q.trash != nil {
 				visited = cmp.Or(visited, q.trash.version)
@@ -169,8 +178,8 @@ func (p *pager) pageOutQueue(number uint64, withQueue func(uint64, func(*Queue))
 }
 
 // pageOutIndex pages out one index, and rewrites its pages that are less than half used. See relocate
-// for before.
-func (p *pager) pageOutIndex(before uint64, withIndex func(func(*Queue))) {
+// for before and minBytes.
+func (p *pager) pageOutIndex(before uint64, minBytes int, withIndex func(func(*Queue))) {
 	v := new(messagesView)
 	withIndex(func(q *Queue) { v = q.view() })
 	live := make(map[*store.Page]int)
@@ -183,7 +192,7 @@ func (p *pager) pageOutIndex(before uint64, withIndex func(func(*Queue))) {
 	for page, n := range live {
 		sparse[page] = 2*n < page.Len()
 	}
-	p.relocate(v.chunks, before, sparse, func(all []relocation) {
+	p.relocate(v.chunks, before, minBytes, sparse, func(all []relocation) {
 		if len(all) > 0 {
 			withIndex(func(q *Queue) { q.applyRelocations(all) })
 		}
@@ -212,7 +221,7 @@ func (p *restorePager) maybePageOut(m *Queue) {
 // pageOut pages out all packed chunks beyond the head of the queue.
 func (p *restorePager) pageOut(m *Queue) {
 	if p.pager != nil && m.count > p.pager.headMessages {
-		p.pager.relocate(m.chunks, 0, nil, m.applyRelocations)
+		p.pager.relocate(m.chunks, 0, p.pager.bytes, nil, m.applyRelocations)
 		p.at = m.index
 	}
 }

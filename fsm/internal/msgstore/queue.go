@@ -46,6 +46,7 @@ type Queue struct {
 	watch      *watch        // nil unless a message is watched
 	trash      *Queue        // nil until a message is trashed; see trash.go
 	unpaged    bool          // of a trash: it has received messages since the pager last visited it
+	filling    uint64        // of a trash: 1 more than the index of the chunk that Trash has left unpacked, or 0
 }
 
 // contribution returns the amount that one message adds to its queue's hash sum.

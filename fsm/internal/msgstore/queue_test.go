@@ -276,7 +276,7 @@ func TestQueueMatchesModel(t *testing.T) {
 				if s := sequence.Draw(t, "changed"); rapid.Bool().Draw(t, "change") && s > 0 {
 					q.packAt(s)
 				}
-				paging.relocate(v.chunks, 0, sparse, q.applyRelocations)
+				paging.relocate(v.chunks, 0, paging.bytes, sparse, q.applyRelocations)
 			},
 			"countDelivery": func(t *rapid.T) {
 				s := sequence.Draw(t, "s")

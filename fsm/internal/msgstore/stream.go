@@ -103,19 +103,61 @@ func (q *Queue) TrimTo(bytes, limit uint64) uint64 {
 	if !q.Exceeds(bytes) {
 		return 0
 	}
-	bytes += q.segment
+	first, _ := q.First()
+	return q.RemoveRuns(NormalizeRuns([]Run{{first, q.lastBeyond(bytes+q.segment, min(limit, q.count-1))}}))
+}
+
+// lastBeyond returns the last of the oldest messages that must go for the rest to count as at most the
+// given bytes, or 0. It considers at most limit messages.
+func (q *Queue) lastBeyond(bytes, limit uint64) (upto uint64) {
 	var cache SlotCache
-	var upto uint64
-	stored, left := q.retentionBytes(q.stored, q.count), min(limit, q.count-1)
+	stored := q.retentionBytes(q.stored, q.count)
 	for _, c := range q.chunks {
-		if stored <= bytes || left == 0 {
+		if stored <= bytes || limit == 0 {
 			break
 		}
 		slots := cache.slots(c)
-		for i := c.from(0); i >= 0 && stored > bytes && left > 0; i = c.after(i) {
-			stored, left, upto = stored-q.retentionBytes(uint64(slots[i].length), 1), left-1, c.first()+uint64(i)
+		for i := c.from(0); i >= 0 && stored > bytes && limit > 0; i = c.after(i) {
+			stored, limit, upto = stored-q.retentionBytes(uint64(slots[i].length), 1), limit-1, c.first()+uint64(i)
 		}
 	}
-	first, _ := q.First()
-	return q.RemoveRuns(NormalizeRuns([]Run{{first, upto}}))
+	return upto
 }
+
+// lastBeyondAll is lastBeyond without a limit. It walks from the end at which it meets fewer bytes.
+func (q *Queue) lastBeyondAll(bytes uint64) uint64 {
+	if q.retentionBytes(q.stored, q.count)/2 <= bytes {
+		return q.lastBeyond(bytes, q.count)
+	}
+	var cache SlotCache
+	var kept uint64
+	for _, c := range slices.Backward(q.chunks) {
+		slots := cache.slots(c)
+		for i := c.live.last(); i >= 0; i-- {
+			if !c.has(i) {
+				continue
+			}
+			if kept += q.retentionBytes(uint64(slots[i].length), 1); kept > bytes {
+				return c.first() + uint64(i)
+			}
+		}
+	}
+	return 0
+}
+
+// FirstRetained returns the first sequence that a stream's TTL and a size limit keep at time now. maxBytes
+// is negative if there is no such limit.
+func (q *Queue) FirstRetained(maxBytes, now int64) (first uint64) {
+	if q.ttl.limited && now >= q.ttl.notBefore {
+		if first = q.SeekTime(now - q.ttl.ms + 1); q.segment > 0 {
+			first = min(first, q.lastBeyondAll(q.segment-1))
+		}
+	}
+	if maxBytes >= 0 && q.Exceeds(uint64(maxBytes)) {
+		first = max(first, min(q.lastBeyondAll(uint64(maxBytes)+q.segment)+1, q.last))
+	}
+	return max(first, 1)
+}
+
+// Segment returns the argument of the last KeepSegment.
+func (q *Queue) Segment() uint64 { return q.segment }

@@ -24,26 +24,49 @@ func (q *Queue) TrashExcept(b *Batch, kept []Run) uint64 {
 			pages, count = append(pages, levelPage{c.index, selected[i]}), count+selected[i].count()
 		}
 	}
-	return q.trashPages(b, pages, func([]levelPage) { q.removeSelected(selected, uint64(count)) })
+	return q.trashPages(b, pages, func() { q.removeSelected(selected, uint64(count)) })
 }
 
-// Trash moves a message to a batch. It returns false if the message is not live.
+// Trash moves a live or dying message to a batch. It returns false if there is none.
 func (q *Queue) Trash(b *Batch, sequence uint64) bool {
-	where, position, ok := q.at(sequence)
-	if !ok {
+	where, position, ok := q.slotOf(sequence)
+	if !ok || !q.chunks[where].contains(position) {
 		return false
 	}
-	p := levelPage{chunk: q.chunks[where].index}
+	c := q.writable(where) // the next message is probably in the same chunk, which therefore stays unpacked
+	if c.dying.has(position) {
+		q.revive(c, position)
+	}
+	p := levelPage{chunk: c.index}
 	p.set.add(position)
-	return q.trashPages(b, []levelPage{p}, q.removePages) > 0
+	q.movePages(b, []levelPage{p}, false, func() { q.removeFrom(where, p.set) })
+	t := q.trash
+	if t.filling != p.chunk+1 {
+		if _, exists := t.find(t.filling - 1); exists {
+			t.settleChunk(t.filling - 1)
+		}
+		t.filling = p.chunk + 1
+	}
+	return true
 }
 
-// trashPages moves live messages to b, which must be empty or belong to q. It keeps the slice. remove
-// has the effect of removePages; a purge passes a faster one, as each pass over the chunks misses the cache.
-func (q *Queue) trashPages(b *Batch, pages []levelPage, remove func([]levelPage)) uint64 {
+// trashPages moves live messages to b, which must be empty or belong to q, and returns their number. It
+// keeps the slice. remove has the effect of removePages; a purge passes a faster one, as each pass over the
+// chunks misses the cache.
+func (q *Queue) trashPages(b *Batch, pages []levelPage, remove func()) uint64 {
 	if len(pages) == 0 {
 		return 0
 	}
+	before := b.sizes.Count
+	for _, index := range q.movePages(b, pages, q.removesInBulk(pages), remove) {
+		q.trash.settleChunk(index)
+	}
+	return b.sizes.Count - before
+}
+
+// movePages is trashPages, but returns the chunks that need settleChunk. share says that remove leaves
+// unchanged the chunks that it empties.
+func (q *Queue) movePages(b *Batch, pages []levelPage, share bool, remove func()) (unsettled []uint64) {
 	if q.trash == nil {
 		q.trash = &Queue{epoch: firstTrashID, serial: firstTrashID}
 	}
@@ -51,23 +74,20 @@ func (q *Queue) trashPages(b *Batch, pages []levelPage, remove func([]levelPage)
 	t.last, t.viewed, t.unpaged = q.last, nil, true
 	t.version++
 	q.unclaimPages(pages)
-	unsettled := t.takeChunks(q, pages)
+	unsettled = t.takeChunks(q, pages, share)
 
 	var moved [len(totalsOf{})]uint64
 	for i, total := range q.totals() {
 		moved[i] = *total
 	}
 	before := t.sizes()
-	remove(pages)
+	remove()
 	after := q.totals()
 	for i, total := range t.totals() {
 		*total += moved[i] - *after[i]
 	}
-	for _, index := range unsettled {
-		t.settleChunk(index)
-	}
 	b.add(t, pages, t.sizes().Minus(before))
-	return t.count - before.Count
+	return unsettled
 }
 
 type totalsOf [11]*uint64
@@ -91,13 +111,13 @@ func (q *Queue) unclaimPages(pages []levelPage) {
 	}
 }
 
-// takeChunks adds messages of from to the index of the trash q, but not to its totals. It shares the
-// chunks that removePages drops without changing them, and returns those that need settleChunk.
-func (q *Queue) takeChunks(from *Queue, pages []levelPage) (unsettled []uint64) {
+// takeChunks adds messages of from to the index of the trash q, but not to its totals. With share, it
+// takes whole chunks without a copy. It returns the chunks that need settleChunk.
+func (q *Queue) takeChunks(from *Queue, pages []levelPage, share bool) (unsettled []uint64) {
 	if n := len(q.chunks); n > 0 && q.chunks[n-1].count == 0 {
 		q.drop(n - 1)
 	}
-	added, bulk := make([]*chunk, 0, len(pages)), from.removesInBulk(pages)
+	added := make([]*chunk, 0, len(pages))
 	for _, p := range pages {
 		where, _ := from.find(p.chunk)
 		source := from.chunks[where]
@@ -110,7 +130,7 @@ func (q *Queue) takeChunks(from *Queue, pages []levelPage) (unsettled []uint64) 
 			continue
 		}
 		c := source
-		if !bulk || p.set != source.occupied() {
+		if !share || p.set != source.occupied() {
 			q.serial++
 			c = &chunk{index: p.chunk, epoch: q.epoch, serial: q.serial}
 			c.copyFrom(source, p.set)

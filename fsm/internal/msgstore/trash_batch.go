@@ -140,8 +140,8 @@ func (b *Batch) Memory() (index, contents uint64) {
 	if b.sizes.Count == 0 {
 		return 0, 0
 	}
-	if index = t.index; t.unwritten > 0 || t.unpaged && t.count*packedSlotBytes >= defaultPageBytes {
-		index = min(index, uint64(len(t.chunks))*chunkBytes+min(t.count*packedSlotBytes, defaultPageBytes))
+	if index = t.index; t.unwritten > 0 || t.unpaged && t.count*packedSlotBytes >= minTrashPageBytes {
+		index = min(index, uint64(len(t.chunks))*chunkBytes+min(t.count*packedSlotBytes, minTrashPageBytes))
 	}
 	share := float64(b.sizes.Count) / float64(t.count)
 	pages := uint64(cap(b.members.pages)) * uint64(unsafe.Sizeof(levelPage{}))
@@ -195,7 +195,8 @@ func (q *Queue) livePages(image BatchImage) []levelPage {
 
 // RestoreBatch moves the live messages that an image names to the empty batch b.
 func (q *Queue) RestoreBatch(b *Batch, image BatchImage) {
-	q.trashPages(b, q.livePages(image), q.removePages)
+	pages := q.livePages(image)
+	q.trashPages(b, pages, func() { q.removePages(pages) })
 }
 
 // HasBatches reports whether RestoreBatch would find all messages of the images, one after another.

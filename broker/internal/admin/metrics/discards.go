@@ -15,6 +15,8 @@ var (
 		"Messages that the cluster removed without an acknowledgement and without passing them on, by reason. Only the leader reports it."}
 	trashDeleted = definition{"warren_trash_deleted_messages_total", "",
 		"Messages that were deleted from the trash. The cause is requested, ended or, for an early deletion, disk, memory or count. Only the leader reports it."}
+	trashByReason = definition{"warren_trash_reason_messages", "",
+		"Messages in the trash, by the reason for their removal. Only the leader reports it."}
 
 	trashGauges = []figure[fsm.TrashTotals]{
 		{"warren_trash_entries", "", "Entries in the trash. Only the leader reports it.",
@@ -42,6 +44,10 @@ func (s *scrape) discards(c *census.Broker) {
 	write, _ = s.metric(trashDeleted, "cause")
 	for cause, d := range c.Trash.Deleted {
 		write(float64(d.Messages), fsm.TrashCause(cause).String())
+	}
+	write, _ = s.metric(trashByReason, "reason")
+	for i, reason := range fsm.DiscardReasons()[:len(c.Trash.ByReason)] {
+		write(float64(c.Trash.ByReason[i]), reason)
 	}
 	writeOne(s, trashGauges, c.Trash)
 }

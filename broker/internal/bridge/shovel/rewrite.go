@@ -65,7 +65,7 @@ func (r *rewriter) withoutInertHeaders(p amqp091.PropertyBytes) amqp091.Property
 	if r.moves && convert.IsCancellation(p) {
 		p = withoutHeader(p, "x-delay-cancel")
 	}
-	if convert.MalformedDelay(p) != nil {
+	if convert.MalformedDelay(p) != "" {
 		p = withoutHeader(p, "x-delay")
 	}
 	return p

@@ -38,21 +38,28 @@ func UsesDelayID(properties amqp091.PropertyBytes) bool {
 	return IsCancellation(properties) || found && id.Tag != 'V' && delayed && (ms > 0 || !isNumber)
 }
 
-// MalformedDelay returns the value of x-delay if it is text that is not an integer, and otherwise nil.
-// Empty text, and a number that is not positive, ask for no delay.
-func MalformedDelay(properties amqp091.PropertyBytes) []byte {
+// MalformedDelay returns the value of x-delay if it asks for a delay that the header cannot give: text that
+// is not an integer, or more than ten years. Otherwise it returns "". Empty text, and a number that is not
+// positive, ask for no delay.
+func MalformedDelay(properties amqp091.PropertyBytes) string {
 	if !bytes.Contains(properties, []byte(delayHeader)) {
-		return nil
+		return ""
 	}
 	delay, _ := properties.Headers().Lookup(delayHeader)
+	if ms, ok := delay.Int(); ok && ms > maxDelay {
+		return strconv.FormatInt(ms, 10)
+	}
+	if ms, ok := delay.Float(); ok && ms > maxDelay {
+		return strconv.FormatFloat(ms, 'f', -1, 64)
+	}
 	text, _ := delay.Text()
-	if _, err := strconv.ParseInt(string(text), 10, 64); err == nil || len(text) == 0 {
-		return nil
+	if ms, err := strconv.ParseInt(string(text), 10, 64); err == nil && ms <= maxDelay {
+		return ""
 	}
 	if ms, err := strconv.ParseFloat(string(text), 64); err == nil && ms <= 0 {
-		return nil
+		return ""
 	}
-	return text
+	return string(text)
 }
 
 // scheduledDelay returns the x-delay that replaces a message's own because of its annotations, or 0.

@@ -101,7 +101,7 @@ func (s *Session) PermitPublish(m *broker.Publication) error {
 
 // allowsProperties reports whether the leader need not see the properties of m before its publish.
 func (s *Session) allowsProperties(t *target, m *broker.Publication) bool {
-	return s.allowsUserID(t, m) && convert.MalformedDelay(m.Properties) == nil
+	return s.allowsUserID(t, m) && convert.MalformedDelay(m.Properties) == ""
 }
 
 func (s *Session) allowsUserID(t *target, m *broker.Publication) bool {

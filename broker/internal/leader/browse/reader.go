@@ -26,6 +26,8 @@ type Reader struct {
 	Repairer   *repair.Repairer
 	Outgoing   *connio.Budget
 	Leadership context.Context // ends with the leadership
+
+	unexpanded bool // see Source.KeepStreamEncoding
 }
 
 // AwaitRepair is called by a request that found a queue corrupt. It returns nil after a repair
@@ -66,7 +68,7 @@ type Batch struct {
 func (r *Reader) readKept(ctx context.Context, q fsm.QueueInfo, from, upto uint64, count int) (Batch, error) {
 	for tried := false; ; tried = true {
 		kept, next, cause := r.Machine.ReadKept(q.Number, from, upto, count, dispatch.ReadAheadBytes)
-		for i := range kept {
+		for i := 0; i < len(kept) && !r.unexpanded; i++ {
 			convert.Expand(&kept[i].Message, q.Name)
 		}
 		switch corrupt := dispatch.Unrepairable(r.Repairer.Unrepairable).Skippable(cause); {

@@ -79,10 +79,17 @@ func (r *Reader) Delayed(vhost fsm.VhostInfo, exchange string, mayRead func(queu
 func (r *Reader) Trash(e fsm.TrashEntry) *Source {
 	s, base := &Source{reader: r}, uint64(0)
 	for _, p := range e.Parts {
-		s.parts = append(s.parts, Part{fsm.ScheduleQueue{Number: p.Number}, e.Queue, e.Vhost, base, base + p.Last})
+		s.parts = append(s.parts, Part{fsm.ScheduleQueue{Number: p.Number}, e.Name, e.Vhost, base, base + p.Last})
 		base += p.Last
 	}
 	return s
+}
+
+// KeepStreamEncoding makes Read return the messages of the stream protocol as they are stored, which only a
+// stream can take.
+func (s *Source) KeepStreamEncoding() {
+	reader := *s.reader
+	reader.unexpanded, s.reader = true, &reader
 }
 
 // NoTrashEntry returns the error for an entry that a vhost's trash does not have.

@@ -38,9 +38,11 @@ type Move struct {
 	// Scheduled selects the queue's scheduled messages, for TargetQueue or TargetNowhere. With it and with
 	// Delayed, From and Upto are opaque.
 	Scheduled bool
-	// Trash is the ID of an entry in the trash, which takes the place of Queue. It needs TargetQueue, and an
-	// empty To stands for the entry's queue. From and Upto are opaque.
+	// Trash is the ID of an entry in the trash, which takes the place of Queue. It needs TargetQueue. From
+	// and Upto are opaque.
 	Trash uint64
+	// Restorable makes TargetNowhere use the trash, from fsm.LevelFullTrash on.
+	Restorable bool
 }
 
 // Moved is the result of one step of a Move. Matched messages that are not counted in Moved, Held

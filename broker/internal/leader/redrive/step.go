@@ -422,6 +422,9 @@ func (m *Step) remove(ctx context.Context, sequences []uint64, corrupt bool) err
 		if corrupt {
 			return &fsm.DeleteCorrupt{Queue: m.number, Runs: dispatch.ToRuns(free)}
 		}
+		if m.Restorable && m.Machine.FeatureLevel() >= fsm.LevelFullTrash {
+			return &fsm.TrashMessages{Queue: m.number, Runs: dispatch.ToRuns(free)}
+		}
 		return &fsm.DeleteMessages{Queue: m.number, Runs: dispatch.ToRuns(free)}
 	}, func(r fsm.Result) {
 		if r.Routed > 0 {

@@ -14,7 +14,7 @@ import (
 // restoreTrash performs one step of a Move with Trash. It fails if the entry is deleted meanwhile.
 func (m *Step) restoreTrash(ctx context.Context) (*Moved, error) {
 	e, err := m.FindTrash(ctx, m.Trash)
-	m.Queue, m.To = e.Queue, cmp.Or(m.To, e.Queue)
+	m.Queue = e.Name
 	if err = cmp.Or(err, m.Permit.Exchange(auth.Write, ""), m.check()); err != nil {
 		return nil, err
 	}
@@ -27,6 +27,9 @@ func (m *Step) restoreTrash(ctx context.Context) (*Moved, error) {
 		return nil, err
 	}
 	source := m.Reader.Trash(e)
+	if to, _ := m.Machine.QueueByNumber(m.targets[m.To]); to.Stream() {
+		source.KeepStreamEncoding()
+	}
 	m.out.Next, m.out.Upto = max(m.From, 1), cmp.Or(m.Upto, source.Last())
 	for deadline := time.Now().Add(maxStepTime); m.out.Next != 0 && time.Now().Before(deadline); {
 		if err := m.moveWaitingBatch(ctx, source); err != nil {

@@ -36,6 +36,7 @@ type queueProgress struct {
 	backoff   time.Duration   // the last retry delay; 0 if none yet
 	from, to  uint64          // range of sequences left in the current retry; 0 if none is running
 	skipUntil time.Time       // a corrupt queue is skipped until this time
+	deleted   bool            // the retry that follows the queue's deletion has been scheduled
 }
 
 // backOff schedules the next retry of the unroutable dead letters, doubling the delay.
@@ -47,6 +48,17 @@ func (r *queueProgress) backOff() {
 	r.backoff = min(max(2*r.backoff, MinDeadLetterRetry), MaxDeadLetterRetry)
 	r.retryAt = time.Now().Add(r.backoff)
 	r.from, r.to = 0, 0
+}
+
+// retryIfDeleted starts a retry once the queue is deleted. The waiting dead letters then join its other
+// messages in the trash, which an operator may be about to restore.
+func (r *queueProgress) retryIfDeleted(m *fsm.Machine, number uint64) {
+	if r.stuck.Len() == 0 || r.deleted {
+		return
+	}
+	if _, exists := m.QueueByNumber(number); !exists {
+		r.deleted, r.retryAt, r.from, r.to = true, time.Now(), 0, 0
+	}
 }
 
 // step advances the queues that have dead letters by one step. It works on many queues
@@ -74,6 +86,7 @@ func (dr *deadLetterRouter) step(ctx context.Context, dying []uint64) time.Durat
 			dr.progress[number] = r
 		}
 		r.retryCorrupt(dr.env.Machine, number)
+		r.retryIfDeleted(dr.env.Machine, number)
 		if wait := dr.idleFor(number, r); wait > 0 {
 			sooner(wait)
 			continue

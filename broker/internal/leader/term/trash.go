@@ -12,6 +12,7 @@ import (
 const (
 	trashDiskDivisor   = 4
 	trashMemoryDivisor = 20
+	alarmEntryDivisor  = 100 // of the budget, for each entry during a memory alarm
 )
 
 const trashInterval = time.Second
@@ -35,29 +36,30 @@ func (d *Duties) BoundTrash(ctx context.Context, paused func() bool) {
 		if paused() || d.Machine.TrashTotals().Entries == 0 {
 			continue
 		}
-		stored, memory := d.trashBounds(ctx)
-		for _, c := range d.Machine.TrashExcess(d.Clock.Now(), stored, memory) {
+		bounds := d.trashBounds(ctx)
+		for _, c := range d.Machine.TrashExcess(d.Clock.Now(), bounds) {
 			r, err := d.System.Call(ctx, c) // the next round repeats a failed command
 			if err == nil && r.Routed > 0 && c.Cause != fsm.TrashEnded {
 				d.Logger.Warn("deleted trash entries early", "cause", c.Cause.String(), "entries", r.Routed,
-					"messages", r.Messages, "max_stored_bytes", stored, "max_memory_bytes", memory)
+					"messages", r.Messages, "max_stored_bytes", bounds.Stored, "max_memory_bytes", bounds.Memory)
 			}
 		}
 	}
 }
 
-func (d *Duties) trashBounds(ctx context.Context) (stored, memory uint64) {
-	stored, memory = math.MaxInt64, math.MaxInt64
-	if _, budget := d.SmallestBudget(); budget > 0 {
-		memory = budget / trashMemoryDivisor
+func (d *Duties) trashBounds(ctx context.Context) fsm.TrashBounds {
+	b := fsm.TrashBounds{Stored: math.MaxInt64, Memory: math.MaxInt64, EntryMemory: math.MaxInt64}
+	_, budget := d.SmallestBudget()
+	if budget > 0 {
+		b.Memory = budget / trashMemoryDivisor
 	}
 	if node, ok := d.Node.(spareNode); ok {
 		ctx, cancel := context.WithTimeout(ctx, trashInterval)
 		defer cancel()
 		spare, memoryFull := node.LeastSpare(ctx)
-		if stored = spare / trashDiskDivisor; memoryFull {
-			memory = 0
+		if b.Stored = spare / trashDiskDivisor; memoryFull {
+			b.EntryMemory = budget / alarmEntryDivisor
 		}
 	}
-	return stored, memory
+	return b
 }

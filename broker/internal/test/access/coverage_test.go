@@ -152,6 +152,7 @@ var brokerOpcodes = map[string]string{
 	"FoundCluster":        "a cluster is formed",
 	"PutConsoleKey":       "the cluster has no key for the console's sessions",
 	"LogOut":              "only over HTTP, for the session of the request",
+	"TrashMessages":       "replaces a DeleteMessages that was already permitted",
 	"MarkNewCluster":      "no leader proposes it",
 	"SetDefaultLogin":     "a node's settings have a new password",
 	"RaiseFeatureLevel":   "all nodes support a higher level",

@@ -73,7 +73,7 @@ func (t *translator) seed(user, password string) {
 		document.Parameters = append(document.Parameters, parameter{e.key, name})
 	}
 	vhost := t.text("default_vhost", "/")
-	document.Vhosts = []object{{"name": vhost}}
+	document.Vhosts = []object{{"name": vhost, "delay_header": "delayed-exchanges"}}
 	var tags []string
 	given := t.all("default_user_tags.*")
 	for _, e := range given {

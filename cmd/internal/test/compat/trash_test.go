@@ -48,7 +48,7 @@ func checkTrash(t *testing.T, n *node, level uint16) {
 		if e.Vhost != trashVhost {
 			continue
 		}
-		got = append(got, fmt.Sprint(e.Queue, " ", e.Reason, " ", (time.Duration(e.Ends-e.Changed)*time.Millisecond).Round(time.Minute)))
+		got = append(got, fmt.Sprint(e.Name, " ", e.Reason, " ", (time.Duration(e.Ends-e.Changed)*time.Millisecond).Round(time.Minute)))
 		for step := (broker.Move{Trash: e.ID, To: "purged", From: 1}); step.From != 0; {
 			moved, err := operator.Move(t.Context(), step)
 			check(t, err)

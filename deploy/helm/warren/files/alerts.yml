@@ -302,7 +302,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Warren cluster {{ $labels.warren_cluster }} drops messages
-          description: Dead letters or delayed messages matched no binding in the last 10 minutes, and are lost.
+          description: Dead letters or delayed messages matched no binding in the last 10 minutes. The trash may still have them.
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-dropped
 
       - alert: WarrenDeliveryLimitDiscards
@@ -317,6 +317,18 @@ groups:
           summary: Warren cluster {{ $labels.warren_cluster }} discards messages at a delivery limit
           description: Messages failed too often in a queue without a dead-letter exchange. The trash may still have them.
           runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-exceed-a-delivery-limit
+
+      - alert: WarrenTrashHasMessages
+        # Fires when the trash has messages that Warren removed although nobody asked for it, and that no other alert reports.
+        expr: |-
+          max by (warren_cluster, reason) (
+            warren_trash_reason_messages{reason=~"exchange_deleted|shovel_unroutable|undeliverable|over_limit|transient|session_expired"}
+          ) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Warren cluster {{ $labels.warren_cluster }} has moved messages to the trash
+          description: '{{ $value }} messages are in the trash for the reason {{ $labels.reason }}. Restore or delete them.'
+          runbook_url: https://github.com/warrenmq/warren/blob/main/docs/runbook.md#messages-are-in-the-trash
 
       - alert: WarrenFederationLinkDown
         # Fires when a federation link is not running.

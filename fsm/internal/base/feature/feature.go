@@ -268,4 +268,13 @@ const (
 	// PendingRetained is the level from which an MQTT session remembers which of its subscriptions have yet
 	// to get their retained messages.
 	PendingRetained = 29
+	// FullTrash is the level from which the trash also takes the messages that are removed although no
+	// client has asked for that, and those of streams and MQTT sessions.
+	FullTrash = 29
+	// RoutedDelays is the level from which an ordinary exchange routes a message with x-delay at once, and
+	// new vhosts of a cluster with RabbitMQ's defaults leave that header to delayed exchanges.
+	RoutedDelays = 29
+	// DueTimes is the level from which deliver-at-header reads more forms of a time, and a job that is
+	// due at once replaces the waiting one with its x-delay-id.
+	DueTimes = 29
 )

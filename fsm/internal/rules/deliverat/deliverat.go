@@ -3,7 +3,10 @@
 package deliverat
 
 import (
+	"bytes"
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -12,46 +15,92 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 )
 
+// secondsBelow divides the numbers that are Unix seconds, which reach the year 5138, from Unix ms, which then
+// start in 1973.
+const secondsBelow = 1e11
+
 // Delay returns the ms for which a message must wait at the real time now, in Unix ms. It returns 0
 // if the named header is missing, malformed, in the past or more than ten years ahead. From
 // feature.ScheduledJobs on, a time without an offset is in UTC.
 func Delay(properties []byte, header string, now int64, level uint16) int64 {
 	tag, value, _ := table.Header(properties, header)
-	field := table.Field{Tag: tag, Value: value}
-	at, ok := field.Integer()
-	if x, isFloat := field.Float(); isFloat && x > 0 && x < 1<<53 { // JavaScript has no other numbers
-		at, ok = int64(math.Ceil(x)), true
-	}
-	switch tag {
-	case 'S', 'x':
-		at, ok = parseText(value, level >= feature.ScheduledJobs)
-	case 'T': // the publisher has dropped the fraction of the second
-		at, ok = int64(min(binary.BigEndian.Uint64(value), 1<<48))*1000+999, true
-	}
+	at, ok := parse(table.Field{Tag: tag, Value: value}, level)
 	if !ok || at < now || at > now+table.MaxExpiration {
 		return 0
 	}
 	return at - now + 1 // the clock's offset is rounded up, so now may be up to 1 ms ahead
 }
 
-// parseText returns the Unix ms of an RFC 3339 time or a decimal integer. Some protocols have only
-// text headers.
-func parseText(b []byte, assumeUTC bool) (ms int64, ok bool) {
-	if ms, ok = parseRFC3339(b, assumeUTC); ok {
-		return ms, true
+// Check returns an error if a header has a value that Delay cannot use, although it is neither null, empty
+// nor in the past.
+func Check(f table.Field, now int64, level uint16) error {
+	isText := f.Tag == 'S' || f.Tag == 'x'
+	switch at, ok := parse(f, level); {
+	case f.Tag == 'V' || isText && len(f.Value) == 0:
+	case !ok && isText:
+		return fmt.Errorf("must be a time such as 2030-01-31T09:00:00+01:00, or Unix seconds or milliseconds, not %.60q", f.Value)
+	case !ok:
+		return errors.New("must be a text, a timestamp, or a number of Unix seconds or milliseconds")
+	case at > now+table.MaxExpiration:
+		return errors.New("is more than ten years ahead; a number counts Unix seconds or milliseconds")
 	}
-	ms, err := strconv.ParseInt(string(b), 10, 64)
-	return ms, err == nil
+	return nil
+}
+
+// parse returns the time in a field, in Unix ms.
+func parse(f table.Field, level uint16) (ms int64, ok bool) {
+	number, isNumber := f.Float() // JavaScript has no other numbers
+	if n, isInteger := f.Integer(); isInteger {
+		number, isNumber = float64(n), true
+	}
+	switch f.Tag {
+	case 'S', 'x': // some protocols have only text headers
+		if ms, ok = parseRFC3339(f.Value, level); ok {
+			return ms, true
+		}
+		number, isNumber = parseNumber(f.Value, level)
+	case 'T': // the publisher has dropped the fraction of the second
+		return int64(min(binary.BigEndian.Uint64(f.Value), 1<<48))*1000 + 999, true
+	}
+	if number < secondsBelow && level >= feature.DueTimes {
+		number *= 1000
+	}
+	if !isNumber || math.IsNaN(number) {
+		return 0, false
+	}
+	return int64(math.Ceil(min(max(number, -1), 1<<53))), true
+}
+
+// parseNumber reads a decimal integer and, from feature.DueTimes on, an optional fraction.
+func parseNumber(b []byte, level uint16) (number float64, ok bool) {
+	p := parser{}
+	if dot := bytes.IndexByte(b, '.'); dot >= 0 && level >= feature.DueTimes {
+		b, p.rest = b[:dot], b[dot:]
+	}
+	n, err := strconv.ParseInt(string(b), 10, 64)
+	thousandths := p.fraction()
+	return float64(n) + float64(thousandths)/1000, err == nil && !p.failed && len(p.rest) == 0
 }
 
 // parseRFC3339 rounds up to whole ms. Package time is not used, because what it accepts depends on
-// the release of Go.
-func parseRFC3339(b []byte, assumeUTC bool) (ms int64, ok bool) {
-	p := parser{rest: b}
+// the release of Go. From feature.DueTimes on, it also reads what Java prints: a time without seconds, and
+// the name of a zone in brackets after the offset.
+func parseRFC3339(b []byte, level uint16) (ms int64, ok bool) {
+	p, lenient := parser{rest: b}, level >= feature.DueTimes
+	zone := bytes.IndexByte(b, '[')
+	hasZone := lenient && zone >= 0 && b[len(b)-1] == ']'
+	if hasZone {
+		p.rest = b[:zone]
+	}
 	year, month, day := p.number(4, 1, 9999, "-"), p.number(2, 1, 12, "-"), p.number(2, 1, 31, "Tt ")
-	hour, minute, second := p.number(2, 0, 23, ":"), p.number(2, 0, 59, ":"), p.number(2, 0, 60, "")
-	fraction, offset := p.fraction(), int64(0)
-	if len(p.rest) > 0 || !assumeUTC {
+	hour, minute := p.number(2, 0, 23, ":"), p.number(2, 0, 59, "")
+	var second, fraction, offset int64
+	if p.skip(":") {
+		second, fraction = p.number(2, 0, 60, ""), p.fraction()
+	} else if !lenient {
+		return 0, false
+	}
+	if len(p.rest) > 0 || hasZone || level < feature.ScheduledJobs {
 		offset = p.offset()
 	}
 	days := daysBefore(year, month) + day - 1

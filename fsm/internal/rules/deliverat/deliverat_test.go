@@ -61,6 +61,48 @@ func TestDelay(t *testing.T) {
 	}
 }
 
+func TestTimeIsUsedOrRefused(t *testing.T) {
+	const refused = -1
+	now := time.Date(2027, 1, 3, 12, 0, 0, 0, time.UTC).UnixMilli()
+	for value, want := range map[any]int64{
+		"2027-01-03T13:01+01:00":                60_001, // Java's OffsetDateTime
+		"2027-01-03T13:01+01:00[Europe/Paris]":  60_001, // and its ZonedDateTime
+		"2027-01-03T12:00:05.25Z[UTC]":          5251,
+		"2027-01-03 12:01":                      60_001,
+		now/1000 + 5:                            5001,
+		int32(now/1000 + 5):                     5001,
+		"1798977605":                            5001,
+		"1798977605.25":                         5251,
+		now + 5000:                              5001,
+		"2027-01-03T11:59Z":                     0,
+		int64(0):                                0,
+		int64(-1 << 63):                         0,
+		"":                                      0,
+		nil:                                     0,
+		"2027-01-03T13:01[Europe/Paris]":        refused, // only the zone would give the offset
+		"2027-01-03T13:01+01:00[Europe/Paris] ": refused,
+		"2027-01-03T13:01.5+01:00":              refused,
+		"2027-01-04":                            refused,
+		"Monday":                                refused,
+		"1798977605.":                           refused,
+		"2038-01-01T00:00:00Z":                  refused,
+		(now + 5000) * 1000:                     refused,
+		true:                                    refused,
+	} {
+		header := tabletest.Encode("eta", value)
+		fields, _ := table.Parse(header, nil)
+		got := Delay(tabletest.Properties(header, 2), "eta", now, feature.DueTimes)
+		if err := Check(fields[0], now, feature.DueTimes); got != max(want, 0) || (err != nil) != (want == refused) {
+			t.Errorf("%#v: got a delay of %d ms and error %v, want %d", value, got, err, want)
+		}
+	}
+	for _, value := range []any{"2027-01-03T13:01+01:00", "2027-01-03T12:00:05Z[UTC]", now/1000 + 5, "1798977605000.5"} {
+		if got := Delay(tabletest.Properties(tabletest.Encode("eta", value), 2), "eta", now, feature.DueTimes-1); got != 0 {
+			t.Errorf("%#v: got a delay of %d ms at the earlier level, want none", value, got)
+		}
+	}
+}
+
 func TestFloatIsRoundedUp(t *testing.T) {
 	for ms, want := range map[float64]int64{104_999.5: 5001, 99_000: 0, math.NaN(): 0, math.Inf(1): 0} {
 		header := binary.BigEndian.AppendUint64([]byte("\x03etad"), math.Float64bits(ms))
@@ -87,14 +129,18 @@ func FuzzParseRFC3339(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string, micro int64) {
 		Delay([]byte(text), "eta", micro>>16, level)
+		field := table.Field{Name: "eta", Tag: 'S', Value: []byte(text)}
+		if Check(field, micro>>16, feature.DueTimes) != nil && Delay(tabletest.Properties(field.Append(nil), 2), "eta", micro>>16, feature.DueTimes) > 0 {
+			t.Fatalf("%q is both used and refused", text)
+		}
 		ceiling := func(at time.Time) int64 { return at.Add(time.Millisecond - 1).UnixMilli() }
 		if at := time.UnixMicro(micro >> 8).In(time.FixedZone("", int(micro%1440)*60)); at.Year() > 0 {
 			printed := at.Format(time.RFC3339Nano)
-			if got, ok := parseRFC3339([]byte(printed), true); !ok || got != ceiling(at) {
+			if got, ok := parseRFC3339([]byte(printed), feature.DueTimes); !ok || got != ceiling(at) {
 				t.Fatalf("%q: got %d, %t; want %d", printed, got, ok, ceiling(at))
 			}
 		}
-		got, ok := parseRFC3339([]byte(text), false)
+		got, ok := parseRFC3339([]byte(text), feature.ScheduledJobs-1)
 		if !ok || text[17:19] == "60" { // package time has no leap seconds
 			return
 		}

@@ -1,32 +1,44 @@
 // Package removal names the reasons for which a message leaves a queue, and counts them.
 package removal
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
+)
 
 // Reason is why a message leaves a queue. The zero value is invalid.
 type Reason uint8
 
-// The trash stores the numbers of the reasons up to DeliveryLimit, so those must not change.
+// The trash stores the numbers of the reasons up to Selected, so those must not change.
 const (
 	Purged Reason = iota + 1
 	Deleted
 	AutoDeleted // also by x-expires
 	DeliveryLimit
 
+	// The trash takes these from feature.FullTrash on.
+	DeadLetterUnroutable
+	DelayedUnroutable
+	ExchangeDeleted
+	ShovelUnroutable
+	Undeliverable  // its MQTT client cannot receive it
+	OverLimit      // it was queued before a length limit or a stream's retention was lowered
+	Transient      // the whole cluster restarted
+	SessionExpired // of MQTT
+	SessionDeleted // of MQTT, by an operator
+	Selected       // by an operator, for the trash
+
 	Rejected
 	Expired
 	MaxLength
 	Retention
 	Duplicate
-	DeadLetterUnroutable
-	Erased // selected for deletion by an operator
+	Erased // selected by an operator, and not for the trash
 	Corrupt
 	Replaced
 	Cancelled
-	SessionEnded // the queue's connection or MQTT session
-	Transient    // the whole cluster restarted
-	DelayedUnroutable
-	ExchangeDeleted
+	SessionEnded // the queue's connection has ended, or a client has ended its MQTT session
 	VhostDeleted
 
 	// These reasons discard nothing.
@@ -35,10 +47,12 @@ const (
 )
 
 var names = [...]string{Purged: "purged", Deleted: "deleted", AutoDeleted: "auto_deleted", DeliveryLimit: "delivery_limit",
+	DeadLetterUnroutable: "dead_letter_unroutable", DelayedUnroutable: "delayed_unroutable", ExchangeDeleted: "exchange_deleted",
+	ShovelUnroutable: "shovel_unroutable", Undeliverable: "undeliverable", OverLimit: "over_limit", Transient: "transient",
+	SessionExpired: "session_expired", SessionDeleted: "session_deleted", Selected: "selected",
 	Rejected: "rejected", Expired: "expired", MaxLength: "maxlen", Retention: "retention", Duplicate: "duplicate",
-	DeadLetterUnroutable: "dead_letter_unroutable", Erased: "erased", Corrupt: "corrupt", Replaced: "replaced",
-	Cancelled: "cancelled", SessionEnded: "session_ended", Transient: "transient", DelayedUnroutable: "delayed_unroutable",
-	ExchangeDeleted: "exchange_deleted", VhostDeleted: "vhost_deleted", Acknowledged: "acknowledged", Forwarded: "forwarded"}
+	Erased: "erased", Corrupt: "corrupt", Replaced: "replaced", Cancelled: "cancelled", SessionEnded: "session_ended",
+	VhostDeleted: "vhost_deleted", Acknowledged: "acknowledged", Forwarded: "forwarded"}
 
 // String returns the reason's name in the API and the metrics.
 func (r Reason) String() string { return names[r] }
@@ -46,8 +60,19 @@ func (r Reason) String() string { return names[r] }
 // Discards reports whether the message is neither acknowledged nor in another queue afterwards.
 func (r Reason) Discards() bool { return r < Acknowledged }
 
-// Restorable reports whether the trash can keep the message.
-func (r Reason) Restorable() bool { return r >= Purged && r <= DeliveryLimit }
+// Restorable reports whether the trash can keep the message at a feature level.
+func (r Reason) Restorable(level uint16) bool {
+	return r >= Purged && (r <= DeliveryLimit && level >= feature.Trash || r <= Selected && level >= feature.FullTrash)
+}
+
+// Requested reports whether a client or an operator has asked for a restorable removal.
+func (r Reason) Requested() bool {
+	return r == Purged || r == Deleted || r == SessionDeleted || r == Selected
+}
+
+// Recurs reports whether one queue, exchange or session can lose messages for the reason again and again,
+// as opposed to once for each purge or deletion of a queue.
+func (r Reason) Recurs() bool { return r >= DeliveryLimit }
 
 // Count is the number of messages that were discarded for one reason.
 type Count struct {

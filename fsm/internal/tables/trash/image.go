@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/table"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/imagecheck"
@@ -89,12 +90,15 @@ func (t *Table) Image() Image {
 // Load fills an empty table, and trashes the messages in their queues. It passes over missing messages,
 // which the state hash reveals.
 func (t *Table) Load(i *Image, queues map[uint64]*msgstore.Queue) error {
-	t.lastID = i.LastID
+	t.lastID, t.closedID = i.LastID, i.LastID
 	for _, x := range i.Times {
 		t.SetTime(x.Vhost, x.Time)
 	}
 	for _, x := range i.Entries {
 		e := &Entry{Header: x.Header.header()}
+		if !e.Reason.Restorable(feature.Max) {
+			return imagecheck.Missing("trash entry", e.ID, "restorable reason", uint64(e.Reason))
+		}
 		t.insert(e)
 		for _, y := range x.Parts {
 			if queues[y.Queue] == nil {
@@ -121,13 +125,20 @@ func (i *Image) Renumber(base uint64) {
 	}
 	for n := range i.Entries {
 		e := &i.Entries[n]
-		e.Header.Vhost, e.Header.Queue = e.Header.Vhost+base, e.Header.Queue+base
+		e.Header.renumber(base)
 		for k := range e.Parts {
 			e.Parts[k].Queue += base
 		}
 	}
 	for n := range i.Emptied {
-		i.Emptied[n].Vhost, i.Emptied[n].Queue = i.Emptied[n].Vhost+base, i.Emptied[n].Queue+base
+		i.Emptied[n].renumber(base)
+	}
+}
+
+func (i *HeaderImage) renumber(base uint64) {
+	i.Vhost += base
+	if i.Queue != 0 {
+		i.Queue += base
 	}
 }
 
@@ -161,18 +172,16 @@ func (i *Image) Counts() (byQueue map[uint64]uint64, total msgstore.Sizes) {
 func (i *Image) Check(r *imagecheck.Report, vhostOf map[uint64]uint64, clock int64) {
 	isVhost := func(number uint64) bool { return number != 0 && vhostOf[number] == number }
 	isValid := func(h *HeaderImage) bool {
-		return h.ID > 0 && h.ID <= i.LastID && isVhost(h.Vhost) && h.Reason.Restorable() && h.Queue <= imagecheck.MaxNumber &&
-			imagecheck.WellFormed(h.Name, h.Arguments) && 0 <= h.Started && h.Started <= h.Changed && h.Changed <= clock
+		return h.ID > 0 && h.ID <= i.LastID && isVhost(h.Vhost) && h.Reason.Restorable(feature.Max) &&
+			h.Queue <= imagecheck.MaxNumber && imagecheck.WellFormed(h.Name, h.Arguments) &&
+			0 <= h.Started && h.Started <= h.Changed && h.Changed <= clock
 	}
-	r.Require(i.LastID <= MaxID/2 && len(i.Entries) <= MaxEntries && len(i.Emptied) <= maxEmptied, "trash", "", "is too large")
+	r.Require(i.LastID <= MaxID/2 && len(i.Entries) <= 2*MaxEntries && len(i.Emptied) <= maxEmptied, "trash", "", "is too large")
 	for _, x := range i.Times {
 		r.Require(isVhost(x.Vhost) && x.Time >= 0 && x.Time <= MaxTime, "trash", "", "has an invalid time")
 	}
 	for n, e := range i.Entries {
 		valid := isValid(&e.Header) && (n == 0 || i.Entries[n-1].Header.ID < e.Header.ID) && len(e.Parts) < MaxParts
-		if e.Header.Reason == removal.DeliveryLimit { // further messages join that part
-			valid = valid && len(e.Parts) == 1 && e.Parts[0].Queue == e.Header.Queue
-		}
 		messages := uint64(0)
 		for _, p := range e.Parts {
 			count, _ := p.Messages.Totals()

@@ -7,25 +7,38 @@ import (
 	"slices"
 
 	"github.com/warrenmq/warren/fsm/internal/base/digest"
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
 
 // Limits of the trash. Times are in ms.
 const (
-	MaxEntries  = 1000
-	DefaultTime = 24 * 60 * 60 * 1000
-	joinPeriod  = 60 * 60 * 1000 // see Table.Add
-	maxEmptied  = 100            // see Table.emptied
+	// MaxEntries bounds the entries of requested removals and, apart from them, all others. Below
+	// feature.FullTrash, it bounds both together.
+	MaxEntries     = 1000
+	DefaultTime    = 24 * 60 * 60 * 1000
+	joinPeriod     = 60 * 60 * 1000 // see Table.Add
+	maxJoinedParts = 1000           // an entry with that many parts is joined by no later command
+	maxEmptied     = 100            // see Table.emptied
 )
 
-// Origin is the queue that an entry's messages have left, and why.
+// Origin is the queue, exchange or MQTT session that an entry's messages have left, and why.
 type Origin struct {
-	Vhost, Queue uint64
-	Name         string
-	Arguments    []byte
-	Reason       removal.Reason
+	Vhost     uint64
+	Queue     uint64 // 0 for an exchange or a session
+	Name      string
+	Arguments []byte // of a queue
+	Reason    removal.Reason
 }
+
+type originKey struct {
+	vhost, queue uint64
+	name         string
+	reason       removal.Reason
+}
+
+func (o *Origin) key() originKey { return originKey{o.Vhost, o.Queue, o.Name, o.Reason} }
 
 // Header is an entry without its messages. It is stored in snapshots.
 type Header struct {
@@ -35,8 +48,8 @@ type Header struct {
 	Received, Restored uint64 // messages
 }
 
-// Entry holds the messages of one purge or deletion, or those that exceeded a queue's delivery limit.
-// Only the table may change it.
+// Entry holds the messages of one purge or deletion, or those that left one origin for one reason within
+// an hour. Only the table may change it.
 type Entry struct {
 	Header
 	Parts []*Part // in the order in which they are restored; a part stays when it becomes empty
@@ -62,19 +75,13 @@ type Table struct {
 	emptied []*Entry
 	times   map[uint64]int64 // by vhost, unless it is DefaultTime
 	lastID  uint64
-	open    *Entry // has received messages from the current command; nil between commands
 
-	groups map[group]int // derived: the number of entries
-	sizes  msgstore.Sizes
-	sum    uint64
+	closedID uint64               // the entries with higher IDs are from the current command
+	newest   map[originKey]*Entry // derived; may lack an entry that nothing can join any more
+	sizes    msgstore.Sizes
+	byReason [removal.Selected + 1]uint64 // messages
+	sum      uint64
 }
-
-type group struct {
-	vhost  uint64
-	reason removal.Reason
-}
-
-func (e *Entry) group() group { return group{e.Vhost, e.Reason} }
 
 func (h *Header) digest() uint64 {
 	x := digest.Mix(digest.Mix(digest.Mix(digest.SeedTrash, h.ID), h.Vhost), h.Queue)
@@ -99,6 +106,9 @@ func (t *Table) Sum() uint64 {
 
 // Sizes returns the total of all entries.
 func (t *Table) Sizes() msgstore.Sizes { return t.sizes }
+
+// ByReason returns the number of messages for each restorable reason, in the order of the reasons.
+func (t *Table) ByReason() []uint64 { return slices.Clone(t.byReason[removal.Purged:]) }
 
 // Entries returns the entries in ascending order of ID. The result is valid until the table changes.
 func (t *Table) Entries() []*Entry { return t.entries }
@@ -155,15 +165,20 @@ func timeDigest(vhost uint64, ms int64) uint64 {
 func (t *Table) End(e *Entry) int64 { return e.Changed + t.Time(e.Vhost) }
 
 // Add calls fill, which must add at least one message of the queue from.Queue to the batch. All calls
-// for one origin up to Close make one entry. Messages over a delivery limit also join an entry that has
-// started within the last hour. created reports whether the entry got a new part.
-func (t *Table) Add(o Origin, from Part, now int64, fill func(*msgstore.Batch)) (created bool) {
-	e := t.entryFor(o, now)
-	if created = o.Reason != removal.DeliveryLimit || len(e.Parts) == 0; created {
-		e.Parts = append(e.Parts, &from)
-		t.sum += partDigest(e.ID, &from, 0)
+// for one origin up to Close make one entry. Messages whose reason recurs also join an entry that has
+// started within the last hour. known says that the queue has a part in some entry, and created that it
+// got a new one.
+func (t *Table) Add(o Origin, from Part, known bool, now int64, fill func(*msgstore.Batch)) (created bool) {
+	e := t.entryFor(&o, now)
+	at := -1
+	if known {
+		at = slices.IndexFunc(e.Parts, func(p *Part) bool { return p.Queue == from.Queue })
 	}
-	p := e.Parts[len(e.Parts)-1]
+	if created = at < 0; created {
+		at, e.Parts = len(e.Parts), append(e.Parts, new(from))
+		t.sum += partDigest(e.ID, e.Parts[at], 0)
+	}
+	p := e.Parts[at]
 	t.change(e, p, func() {
 		before := p.Messages.Sizes().Count
 		fill(&p.Messages)
@@ -173,44 +188,29 @@ func (t *Table) Add(o Origin, from Part, now int64, fill func(*msgstore.Batch)) 
 	return created
 }
 
-func (t *Table) entryFor(o Origin, now int64) *Entry {
-	if t.open != nil && t.open.Queue == o.Queue && t.open.Reason == o.Reason {
-		return t.open
-	}
-	t.sortOpen()
-	for at := len(t.entries) - 1; o.Reason == removal.DeliveryLimit && at >= 0 && t.entries[at].Started > now-joinPeriod; at-- {
-		if t.open = t.entries[at]; t.open.Queue == o.Queue && t.open.Reason == o.Reason {
-			return t.open
-		}
+// HasDeletion reports whether a queue has an entry for its deletion, which Add then continues.
+func (t *Table) HasDeletion(o Origin) bool {
+	o.Reason = removal.Deleted
+	return t.newest[o.key()] != nil
+}
+
+func (t *Table) entryFor(o *Origin, now int64) *Entry {
+	if e := t.newest[o.key()]; e != nil && (e.ID > t.closedID || o.Reason == removal.Deleted ||
+		o.Reason.Recurs() && e.Started > now-joinPeriod && len(e.Parts) < maxJoinedParts) {
+		return e
 	}
 	t.lastID++
-	t.open = &Entry{Header: Header{ID: t.lastID, Origin: o, Started: now}}
-	t.insert(t.open)
-	return t.open
+	e := &Entry{Header: Header{ID: t.lastID, Origin: *o, Started: now}}
+	t.insert(e)
+	return e
 }
 
 func (t *Table) insert(e *Entry) {
-	if t.groups == nil {
-		t.groups = map[group]int{}
+	if t.newest == nil {
+		t.newest = map[originKey]*Entry{}
 	}
-	t.entries = append(t.entries, e)
-	t.groups[e.group()]++
+	t.entries, t.newest[e.key()] = append(t.entries, e), e
 	t.sum += e.digest()
-}
-
-// sortOpen puts the origin's own messages first, then its deferred ones, and then its scheduled ones.
-func (t *Table) sortOpen() {
-	if t.open == nil {
-		return
-	}
-	slices.SortStableFunc(t.open.Parts, func(a, b *Part) int {
-		if a.Scheduled == b.Scheduled {
-			return cmp.Compare(a.Queue, b.Queue)
-		} else if a.Scheduled {
-			return 1
-		}
-		return -1
-	})
 }
 
 // change calls f, which changes e and its part p, and updates the totals.
@@ -221,35 +221,61 @@ func (t *Table) change(e *Entry, p *Part, f func()) {
 	t.sum += e.digest() + partDigest(e.ID, p, p.Messages.Digest())
 	growth := p.Messages.Sizes().Minus(before)
 	e.Sizes, t.sizes = e.Sizes.Plus(growth), t.sizes.Plus(growth)
+	t.byReason[e.Reason] += growth.Count
 }
 
 // IsOpen reports whether Close must be called.
-func (t *Table) IsOpen() bool { return t.open != nil }
+func (t *Table) IsOpen() bool { return t.lastID > t.closedID }
 
 // Close ends the additions of a command. It deletes the entries beyond MaxEntries, and returns their
 // total.
-func (t *Table) Close() (entries int, messages uint64) {
-	t.sortOpen()
-	t.open = nil
-	for ; len(t.entries) > MaxEntries; entries++ {
-		messages += t.Delete(t.leastValuable())
+func (t *Table) Close(level uint16) (entries int, messages uint64) {
+	first, _ := t.search(t.closedID + 1)
+	for _, e := range t.entries[first:] {
+		e.sortParts()
+	}
+	if level >= feature.FullTrash {
+		t.renumber(t.entries[first:])
+	}
+	t.closedID = t.lastID
+	for _, e := range tooMany(t.entries, level) {
+		entries, messages = entries+1, messages+t.Delete(e)
 	}
 	return entries, messages
 }
 
-// leastValuable returns, from the groups with the most entries, the oldest of the entries that have
-// received the fewest messages.
-func (t *Table) leastValuable() (least *Entry) {
-	most := 0
-	for _, n := range t.groups {
-		most = max(most, n)
-	}
-	for _, e := range t.entries {
-		if (least == nil || e.Received < least.Received) && t.groups[e.group()] == most {
-			least = e
+// sortParts puts the origin's own messages first, then its deferred ones, and then its scheduled ones.
+func (e *Entry) sortParts() {
+	slices.SortStableFunc(e.Parts, func(a, b *Part) int {
+		if a.Scheduled == b.Scheduled {
+			return cmp.Compare(a.Queue, b.Queue)
+		} else if a.Scheduled {
+			return 1
 		}
+		return -1
+	})
+}
+
+// renumber orders the newest entries by origin, because a command visits bindings and routes in an
+// order that differs between nodes.
+func (t *Table) renumber(newest []*Entry) {
+	slices.SortFunc(newest, func(a, b *Entry) int {
+		return cmp.Or(cmp.Compare(a.Vhost, b.Vhost), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Name, b.Name),
+			cmp.Compare(a.Reason, b.Reason))
+	})
+	for i, e := range newest {
+		t.sum -= e.wholeDigest()
+		e.ID = t.closedID + 1 + uint64(i)
+		t.sum += e.wholeDigest()
 	}
-	return least
+}
+
+func (e *Entry) wholeDigest() uint64 {
+	sum := e.digest()
+	for _, p := range e.Parts {
+		sum += partDigest(e.ID, p, p.Messages.Digest())
+	}
+	return sum
 }
 
 // Take removes one message of an entry, which ends if that was its last. restored says that the message
@@ -284,9 +310,8 @@ func (t *Table) Delete(e *Entry) (messages uint64) {
 	at, _ := t.search(e.ID)
 	t.entries, e.Parts = slices.Delete(t.entries, at, at+1), nil
 	t.sum -= e.digest()
-	t.groups[e.group()]--
-	if t.groups[e.group()] == 0 {
-		delete(t.groups, e.group())
+	if t.newest[e.key()] == e {
+		delete(t.newest, e.key())
 	}
 	return messages
 }
