@@ -85,20 +85,19 @@ func TestDelayedExchangeRejectsInvalidType(t *testing.T) {
 	})
 }
 
-// Ordinary exchanges also honour x-delay. A message is routed with the bindings that exist when it
-// is due, so the mandatory flag never returns it, and no queue shows it while it waits.
+// An ordinary exchange routes a message with x-delay at once, and no queue shows it while it waits.
 func TestDelayWorksOnAnyExchange(t *testing.T) {
 	beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
-		x, q := ch.Exchange(name(t, "x"), "topic"), name(t, "q")
-		ch.Call(&amqp091.ConfirmSelect{})
-		publish := func(exchange, key, body string, delay any) {
-			ch.PutMethod(&amqp091.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key), Mandatory: true}, body, withDelay(delay))
-			ch.Expect(amqp091.BasicAckID)
-		}
-		publish(x, "a.b", "topic", int32(3000))
-		publish("", q, "default", int32(3100))
-		ch.Queue(q)
+		x, q := ch.Exchange(name(t, "x"), "topic"), ch.Queue(name(t, "q"))
 		ch.Bind(q, x, "a.*", nil)
+		publish := func(exchange, key, body string, delay int32) {
+			ch.PutMethod(&amqp091.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key), Mandatory: true}, body, withDelay(delay))
+		}
+		publish(x, "a.b", "topic", 3000)
+		publish("", q, "default", 3100)
+		publish(x, "b", "unroutable", 3000)
+		ch.Expect(amqp091.BasicReturnID)
+		ch.Call(&amqp091.ExchangeDelete{Exchange: x})
 		if n := ch.Look(q).MessageCount; n != 0 {
 			t.Fatalf("got %d messages before the delay elapsed, want 0", n)
 		}
@@ -106,15 +105,6 @@ func TestDelayWorksOnAnyExchange(t *testing.T) {
 			if d := await(ch, q); d.Text() != want {
 				t.Fatalf("got %q, want %q", d.Text(), want)
 			}
-		}
-		// A message whose exchange was deleted is dropped when due. Later messages are unaffected.
-		gone := ch.Exchange(name(t, "gone"), "fanout")
-		ch.Bind(q, gone, "", nil)
-		publish(gone, "", "dropped", int32(2000))
-		ch.Call(&amqp091.ExchangeDelete{Exchange: gone})
-		publish("", q, "kept", int32(2100))
-		if d := await(ch, q); d.Text() != "kept" {
-			t.Fatalf("got %q, want kept", d.Text())
 		}
 	})
 }
@@ -203,14 +193,19 @@ func TestDelaysSurviveFailover(t *testing.T) {
 }
 
 // RabbitMQ's plugin also closes the channel for such text, and ignores values of other types.
-func TestDelayThatIsNoNumberIsRefused(t *testing.T) {
-	beginInVirtualTime(t, func(t *testing.T, _ *amqptest.Conn, ch *amqptest.Channel) {
+func TestDelayThatCannotBeGivenIsRefused(t *testing.T) {
+	beginInVirtualTime(t, func(t *testing.T, c *amqptest.Conn, ch *amqptest.Channel) {
 		q := ch.Queue(name(t, "q"))
 		for _, delay := range []any{"", "0", "-5.0", nil, true} {
 			ch.PutWith("", q, "at once", withDelay(delay))
 		}
 		ch.ExpectDepth(q, 5)
-		ch.PutWith("", q, "refused", withDelay("soon"))
-		ch.ExpectClose(amqp091.PreconditionFailed, amqp091.BasicPublishID, `x-delay must be a whole number of milliseconds, such as 5000, not "soon"`)
+		for delay, text := range map[any]string{"soon": "soon", int64(1_800_000_000_000): "1800000000000", 1.8e12: "1800000000000"} {
+			ch := c.Channel(2)
+			ch.PutWith("", q, "refused", withDelay(delay))
+			ch.ExpectClose(amqp091.PreconditionFailed, amqp091.BasicPublishID,
+				`x-delay must be a whole number of milliseconds up to ten years, such as 5000, not "`+text+`"`)
+		}
+		ch.ExpectDepth(q, 5)
 	})
 }

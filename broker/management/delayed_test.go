@@ -19,6 +19,12 @@ const (
 	deleteDelayed = delayedPath + "/delete"
 )
 
+// delayAtExchange binds a stream to amq.topic, which therefore holds the delayed messages with a key.
+func delayAtExchange(c webtest.Client, key string) {
+	c.Must("PUT", "/api/queues/%2F/stream", `{"durable":true,"arguments":{"x-queue-type":"stream"}}`)
+	c.Must("POST", "/api/bindings/%2F/e/amq.topic/q/stream", `{"routing_key":"`+key+`"}`)
+}
+
 // delay publishes a message to amq.topic that waits for an hour, with further headers.
 func delay(c webtest.Client, key, headers string) {
 	c.Expect("POST", topicPath+"/publish", message(key, `{"headers":{"x-delay":3600000`+headers+`}}`), 200, `"routed":true`)
@@ -29,6 +35,7 @@ func TestDelayedMessagesAreListedAndDeleted(t *testing.T) {
 		c := w.relayed.As(webtest.Root)
 		c.Expect("GET", delayedPath, "", 200, `{"last":0,"messages":[],"next":0`)
 		c.Expect("POST", deleteDelayed, "", 200, `"moved":0,"next":0`)
+		delayAtExchange(w.root, "#")
 		due := time.Now().Add(time.Hour).UTC().Format("2006-01-02T15:04")
 		for i := range 600 {
 			delay(w.root, fmt.Sprint("k.", i%2), fmt.Sprintf(`,"x-delay-id":%d`, i))
@@ -58,6 +65,7 @@ func TestTopicPermissionsProtectDelayedMessages(t *testing.T) {
 		w.root.PutUser("tenant", "management")
 		w.root.Permit("%2F", "tenant", ".*", ".*", ".*")
 		w.root.Must("PUT", "/api/topic-permissions/%2F/tenant", `{"exchange":"amq.topic","write":"^own$","read":"^own$"}`)
+		delayAtExchange(w.root, "#")
 		delay(w.root, "other", `,"x-delay-id":"a"`)
 		delay(w.root, "own", `,"x-delay-id":"a","BCC":["other"]`)
 		c := w.direct.As("tenant")
@@ -139,6 +147,7 @@ func TestDelayedRoutesCoverScheduledJobs(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		c := w.root
 		withJobQueues(c, 3)
+		delayAtExchange(c, "held")
 		delay(c, "held", "")
 		c.Expect("GET", topicPath, "", 200, `"messages_delayed":7,"messages_scheduled":6`)
 		var keys []string
@@ -159,7 +168,7 @@ func TestDelayedRoutesCoverScheduledJobs(t *testing.T) {
 
 		preview := requestPage(t, c, "POST", deleteDelayed, `{"dry_run":true}`)
 		schedule(c, 1)
-		delay(c, "newer", "")
+		delay(c, "held", "")
 		c.Expect("POST", deleteDelayed, fmt.Sprintf(`{"upto":%d}`, preview.Upto), 200, `"moved":6,"next":0`)
 		c.Expect("GET", topicPath, "", 200, `"messages_delayed":3,`)
 	})
@@ -168,6 +177,7 @@ func TestDelayedRoutesCoverScheduledJobs(t *testing.T) {
 func TestSubscriberDeletesOnlyItsOwnJobs(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		withJobQueues(w.root, 10)
+		delayAtExchange(w.root, "held")
 		delay(w.root, "held", "")
 		w.root.PutUser("audit", "management")
 		w.root.Permit("%2F", "audit", "^audit$", "^audit$", "^(audit|amq.topic)$")
@@ -194,5 +204,23 @@ func TestMalformedDelayIsRefusedOnlyWhereDelaysApply(t *testing.T) {
 		o.api.Must("PUT", "/api/vhosts/%2F", `{"delay_header":"delayed-exchanges"}`)
 		publish("amq.direct", 200, "routed")
 		publish("later", 400, "x-delay must be")
+	})
+}
+
+func TestDueTimeIsUsedOrRefused(t *testing.T) {
+	observe(t, func(t *testing.T, o observed) {
+		withJobQueues(o.api, 0)
+		const refusal = "header 'eta', the due time for queue 'audit', must be a time such as " +
+			"2030-01-31T09:00:00+01:00, or Unix seconds or milliseconds, not "
+		o.api.Expect("POST", "/api/exchanges/%2F/amq.default/publish", message("audit", `{"headers":{"eta":"Monday"}}`), 400, refusal)
+
+		ch, due := o.amqp("/").Channel(1), time.Now().Add(time.Hour)
+		java := due.In(time.FixedZone("", 3600)).Format("2006-01-02T15:04Z07:00[Europe/Paris]")
+		for _, eta := range []any{java, due.Unix(), nil, "Monday", nil} {
+			ch.PutWith("", "audit", "job", amqp091.Properties{Headers: amqp091.Map{"eta": eta}})
+		}
+		ch.ExpectClose(amqp091.PreconditionFailed, amqp091.BasicPublishID, refusal+`"Monday"`)
+		advance(time.Second)
+		o.get("queues/%2F/audit").expect("messages=1 messages_scheduled=2")
 	})
 }

@@ -106,7 +106,7 @@ func TestTraceFollowsAMessageThroughItsLife(t *testing.T) {
 		w.ch.Consume("q", "worker")
 		w.ch.Nack(w.ch.Deliver().Tag, false, true)
 		w.ch.Nack(w.ch.Deliver().Tag, false, false)
-		records := trace.expect("published amq.topic", "delayed amq.topic: x-delay is 2000 ms", "released amq.topic > q",
+		records := trace.expect("published amq.topic", "delayed q: x-delay is 2000 ms", "released q > q",
 			"stored q", "delivered q", "requeued q: retry in 1000 ms", "delivered q", "rejected q",
 			"dead-lettered q > dead: rejected", "stored dead")
 		w.root.Must("POST", "/api/queues/%2F/dead/move", `{"target":"queue","to":"again"}`)

@@ -7,7 +7,10 @@ import (
 
 func delayOne(exchange string) func(*matrix) {
 	return func(m *matrix) {
-		m.root.Must("POST", "/api/exchanges/vhome/"+exchange+"/publish", message("k", `{"headers":{"x-delay":86400000}}`))
+		// The exchange holds the message, because it is for a stream.
+		m.root.Must("PUT", "/api/queues/vhome/vhome-delayed", `{"durable":true,"arguments":{"x-queue-type":"stream"}}`)
+		m.root.Must("POST", "/api/bindings/vhome/e/vhome-x/q/vhome-delayed", `{"routing_key":"vhome-delayed"}`)
+		m.root.Must("POST", "/api/exchanges/vhome/"+exchange+"/publish", message("vhome-delayed", `{"headers":{"x-delay":86400000}}`))
 	}
 }
 

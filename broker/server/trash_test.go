@@ -97,7 +97,7 @@ func TestOnlyLargeEntriesYieldToAFollowersMemoryAlarm(t *testing.T) {
 		used := map[string]*atomic.Uint64{}
 		s := startSmallDisks(t, 3, func(c *server.Config) {
 			used[c.Cluster.NodeID] = new(atomic.Uint64)
-			c.Broker.Watermarks = broker.Watermarks{MaxMemory: 48 << 20, MemoryUsed: used[c.Cluster.NodeID].Load}
+			c.Broker.Watermarks = broker.Watermarks{Budget: 48 << 20, MaxMemory: 1 << 30, MemoryUsed: used[c.Cluster.NodeID].Load}
 		})
 		leader, followers := s.Roles()
 		s.connect(leader)

@@ -71,7 +71,8 @@ func (d *Drops) Problems() (list []httpapi.Problem) {
 	defer d.mu.Unlock()
 	add := func(l *losses, what, advice string) {
 		if l.recent > 0 {
-			list = append(list, httpapi.Problem{Severity: httpapi.Warning, Advice: advice, Nodes: []string{},
+			list = append(list, httpapi.Problem{Severity: httpapi.Warning, Advice: advice + ", and then restore them from the trash",
+				Nodes:   []string{},
 				Runbook: "messages-are-dropped", Summary: fmt.Sprintf("%s were dropped because no queue accepted them: "+
 					"%d, the last at %s", what, l.recent, l.last.UTC().Format(time.RFC3339))})
 		}

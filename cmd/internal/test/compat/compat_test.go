@@ -141,6 +141,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkWorkQueues(t, n, level)
 	checkScheduled(t, n, level)
 	checkTrash(t, n, level)
+	checkAutomaticTrash(t, n, level)
 	checkStreamProtocol(t, n, level)
 	checkPendingRetained(t, n, level)
 	checkRestoredBodies(t, n, level)

@@ -62,6 +62,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	writeRecovery(t, w, v)
 	writeLogins(t, w, v)
 	writeTrash(t, w)
+	writeAutomaticTrash(t, w)
 	writeEarlierTTL(t, w)
 	writeDefaultDeliveryLimit(t, w)
 	writeVhostSetup(t, w, v)

@@ -123,6 +123,7 @@ func testRestore(t *testing.T, backup []byte, r record, level uint16) {
 	checkRequeues(t, n, level)
 	checkUnseen(t, n, level)
 	checkTrash(t, n, level)
+	checkAutomaticTrash(t, n, level)
 	checkStreamProtocol(t, n, level)
 	checkPendingRetained(t, n, level)
 	checkRestoredBodies(t, n, level)

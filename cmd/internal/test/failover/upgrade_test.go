@@ -191,6 +191,7 @@ func TestUpgradeUnderAnOldLeader(t *testing.T) {
 	leader := u.Leader()
 	followers := slices.DeleteFunc(u.running(), func(n *node) bool { return n == leader })
 	sessions, verifyJobs := u.startMQTT(followers[0]), u.startJobs()
+	verifyBacklogs := u.startBacklogs()
 	u.restartFromSnapshot(followers[0], warren) // the snapshot comes from the released binary
 	u.restart(followers[1], warren)
 	sessions.resumeOn(followers[1])
@@ -200,6 +201,7 @@ func TestUpgradeUnderAnOldLeader(t *testing.T) {
 	u.awaitLevel(fsm.MaxFeatureLevel())
 	u.awaitStatus(*released, "leads in term")
 	sessions.verifyOn(leader)
+	verifyBacklogs()
 	u.expectAMQPToSurviveATransfer()
 	u.growBacklogAndCrash()
 	verifyJobs()
