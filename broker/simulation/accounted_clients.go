@@ -15,8 +15,11 @@ import (
 // The clients of accountedVhost combine features at random, and predict nothing. They only record
 // their confirms and acknowledgements, with which ledger.go accounts for every message.
 const (
-	accountedVhost = "accounted"
-	spreadExchange = "spread" // copies a message to several queues
+	accountedVhost  = "accounted"
+	spreadExchange  = "spread"  // copies a message to several queues
+	laterExchange   = "later"   // delays messages, and ends at a restart of all nodes
+	forwardExchange = "forward" // the shovel's destination, which routes only the key forwardedQueue
+	forwardedQueue  = "forwarded"
 )
 
 var (
@@ -95,6 +98,7 @@ func (w *Workload) publishAccounted(a *agent, got *receipts) {
 				case err == nil && p.Body != nil:
 					got.confirmed[p.MessageID] = int(c.Routed)
 				case err == nil, errors.Is(err, client.ErrQueueFull), w.waiting.Err() != nil:
+				case p.exchange == laterExchange && errors.Is(err, client.ErrNotFound):
 				case !errors.Is(err, client.ErrPreconditionFailed) || !w.cluster.levelHeld.Load(): // job IDs need a feature level
 					w.history.Violation("publish %s failed: %v", p.MessageID, err)
 				}
@@ -104,8 +108,8 @@ func (w *Workload) publishAccounted(a *agent, got *receipts) {
 	}
 }
 
-// composeAccounted returns a message, or a cancellation without a body. Only a publish makes several
-// copies of a message, so x-delay, which routes it later, is not used with spreadExchange.
+// composeAccounted returns a message, or a cancellation without a body. Only a publish may make several
+// copies of a message, so x-delay, which can route it later, is not used with spreadExchange.
 func composeAccounted(r *rand.Rand, id string) publish {
 	p := publish{key: oneOf(r, accountedQueues...), Message: client.Message{MessageID: id,
 		Body: history.Small(id, oneOf(r, 0, 0, 0, 0, 0, 0, 200, 2000)), Priority: uint8(r.IntN(3)), Transient: r.IntN(8) == 0,
@@ -122,6 +126,7 @@ func composeAccounted(r *rand.Rand, id string) publish {
 		p.Headers["eta"], p.Headers[client.DelayIDHeader] = formatDue(time.Now().Add(delay), r), oneOf(r, job, "")
 	case n < 6 && p.exchange == "":
 		p.Headers["x-delay"], p.Headers[client.DelayIDHeader] = delay, job
+		p.exchange = oneOf(r, "", laterExchange)
 	case n == 6:
 		p.Body, p.Headers = nil, map[string]any{client.DelayCancelHeader: job}
 	}

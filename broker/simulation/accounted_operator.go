@@ -25,6 +25,7 @@ type operator struct {
 
 func (w *Workload) operate(a *agent) {
 	o := operator{w, a, w.newPauser(a.name + "h").web}
+	o.changeLaterExchange(accountedQueues[0])
 	for ; o.producing.Err() == nil; pause(o.producing, time.Duration(a.rand.IntN(300))*time.Millisecond) {
 		queue := oneOf(a.rand, accountedQueues...)
 		if _, err := a.ch.DeclareQueue(o.producing, client.Queue{Name: queue, Passive: true}); err != nil {
@@ -37,7 +38,7 @@ func (w *Workload) operate(a *agent) {
 
 func (o operator) step(queue string) {
 	ctx, r := o.producing, o.rand
-	switch n := r.IntN(24); {
+	switch n := r.IntN(29); {
 	case n < 3:
 		_, _ = o.ch.Purge(ctx, queue)
 	case n < 5:
@@ -54,9 +55,44 @@ func (o operator) step(queue string) {
 	case n < 14:
 		o.request(http.MethodPut, "vhosts/"+accountedVhost,
 			map[string]any{"trash_ms": oneOf[uint64](r, 0, 1500, fsm.DefaultTrashTime, fsm.DefaultTrashTime)}, nil)
+	case n < 15:
+		o.request(http.MethodPost, "queues/"+accountedVhost+"/"+queue+"/move", map[string]any{"target": "nowhere", "limit": 2, "trash": true}, nil)
+	case n < 17:
+		o.changeLaterExchange(queue)
+	case n < 19:
+		o.runShovel(queue)
 	default:
 		o.useTrash(queue)
 	}
+}
+
+func (o operator) changeLaterExchange(queue string) {
+	if o.rand.IntN(3) == 0 {
+		_ = o.ch.DeleteExchange(o.producing, laterExchange, false)
+	}
+	_ = o.ch.DeclareExchange(o.producing, client.Exchange{Name: laterExchange, Kind: "x-delayed-message", Transient: true,
+		Arguments: map[string]any{"x-delayed-type": "direct"}})
+	_ = o.ch.Bind(o.producing, laterExchange, queue, queue, nil)
+}
+
+// runShovel has a shovel read a queue for a moment, with a key that may match no binding.
+func (o operator) runShovel(queue string) {
+	if status, err := o.conn.ClusterStatus(o.producing); err != nil || status.FeatureLevel < fsm.LevelFullTrash {
+		return // the shovel would destroy what it cannot route
+	}
+	_ = o.ch.DeclareExchange(o.producing, client.Exchange{Name: forwardExchange, Kind: "direct"})
+	_, _ = o.ch.DeclareQueue(o.producing, client.Queue{Name: forwardedQueue})
+	_ = o.ch.Bind(o.producing, forwardExchange, forwardedQueue, forwardedQueue, nil)
+	shovel := map[string]any{"src-uri": "amqp:///" + accountedVhost, "src-queue": queue, "src-predeclared": true,
+		"dest-uri": "amqp:///" + accountedVhost, "dest-exchange": forwardExchange,
+		"dest-exchange-key": oneOf(o.rand, forwardedQueue, "typo")}
+	if o.rand.IntN(2) == 0 {
+		shovel["dest-unroutable"] = "drop"
+	}
+	const path = "parameters/shovel/" + accountedVhost + "/s"
+	o.request(http.MethodPut, path, map[string]any{"value": shovel}, nil)
+	pause(o.producing, time.Duration(o.rand.IntN(700))*time.Millisecond)
+	o.request(http.MethodDelete, path, nil, nil)
 }
 
 // randomFeatures returns settings that are valid as a policy, and with the prefix "x-" as arguments.

@@ -38,9 +38,10 @@
 // delete their exchanges and bindings. Each copy that was not removed must arrive once, and none
 // early.
 //
-// In another vhost, clients and an operator combine queue features, policies, removals and the trash
-// at random. A ledger replays the committed log: each confirmed copy must be acknowledged by a client,
-// queued, trashed or counted as final, and be in only one place (rule 37).
+// In another vhost, clients and an operator combine queue features, policies, removals, a shovel and the
+// trash at random. A ledger replays the committed log: each confirmed copy must be acknowledged by a
+// client, queued, trashed or removed for a reason that a client or the operator has asked for, and be in
+// only one place (rule 37).
 //
 // The ledger compares the stored copies before and after each entry with the clients' confirms and
 // acknowledgements, the counts of discards, and what each node reads from its files at the same

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/warrenmq/warren/broker/history"
 	"github.com/warrenmq/warren/cluster"
@@ -16,8 +17,20 @@ const commandEntry = 0
 // restoreStep is the Reason of the step that restores a message.
 const restoreStep = "from the trash"
 
-// restorableReasons are those for which the trash, while it is on, must keep a durable queue's messages.
-var restorableReasons = []string{"purged", "deleted", "auto_deleted", "delivery_limit"}
+// finalReasons are the removals that a client or an operator asks for, and that the trash does not undo.
+// While the trash is on, it must take the messages that leave for any other reason.
+var finalReasons = []string{"rejected", "expired", "maxlen", "duplicate", "erased", "replaced", "cancelled"}
+
+// firstTrashReasons are all that the trash takes below fsm.LevelFullTrash.
+var firstTrashReasons = []string{"purged", "deleted", "auto_deleted", "delivery_limit"}
+
+// mustBeTrashed reports whether a trash that is on takes the messages that leave for a reason.
+func mustBeTrashed(reason string, level uint16) bool {
+	if level < fsm.LevelFullTrash {
+		return slices.Contains(firstTrashReasons, reason)
+	}
+	return !slices.Contains(finalReasons, reason)
+}
 
 // tally counts copies by message, or by what has happened to them.
 type tally map[string]int
@@ -58,6 +71,7 @@ type ledger struct {
 
 	vhost     uint64
 	published tally             // the number of copies, by message
+	forwarded tally             // the shovel's copies that it has not acknowledged at its source yet, by message
 	steps     []fsm.MessageStep // of the current entry
 
 	// These describe the state before the current entry.
@@ -65,12 +79,14 @@ type ledger struct {
 	byQueue   map[uint64]tally // discards
 	ofCluster tally            // discards
 	deletions tally            // from the trash
+	claimed   int              // copies that no length limit counts, because they are reserved for delivery
+	level     uint16
 	trashOn   bool
 }
 
 // checkLedger returns what the ledger has covered, and its first violation.
 func checkLedger(log []cluster.LogEntry, got *receipts, samples map[uint64][]sample) (tally, error) {
-	l := &ledger{machine: fsm.New(fsm.Options{}), receipts: got, covered: tally{}, published: tally{}}
+	l := &ledger{machine: fsm.New(fsm.Options{}), receipts: got, covered: tally{}, published: tally{}, forwarded: tally{}}
 	for _, e := range log {
 		if e.Type != commandEntry {
 			continue
@@ -92,6 +108,7 @@ func (l *ledger) apply(e cluster.LogEntry, samples []sample) error {
 	m := l.machine
 	l.steps = l.steps[:0]
 	m.SetWatch(&fsm.Watch{Term: e.Term, Vhosts: map[uint64][]string{l.vhost: nil}, Report: l.record})
+	l.claimed, l.level = l.countClaimed(), m.FeatureLevel()
 	if _, err := m.Apply(e.Index, e.Term, e.Data); err != nil {
 		return err
 	}
@@ -125,11 +142,21 @@ func (l *ledger) apply(e cluster.LogEntry, samples []sample) error {
 	return nil
 }
 
-// record keeps the steps, of whose messages only the bodies stay valid.
+func (l *ledger) countClaimed() (n int) {
+	for _, queue := range accountedQueues {
+		q, _ := l.machine.Queue(l.vhost, queue)
+		for _, r := range l.machine.ClaimedRuns(q.Number) {
+			n += int(r.To - r.From + 1)
+		}
+	}
+	return n
+}
+
+// record keeps the steps, of whose messages only the exchanges and the bodies stay valid.
 func (l *ledger) record(_ uint64, steps []fsm.MessageStep) {
 	for _, s := range steps {
 		if s.Message != nil {
-			s.Message = &fsm.Message{Body: slices.Clone(s.Message.Body)}
+			s.Message = &fsm.Message{Exchange: strings.Clone(s.Message.Exchange), Body: slices.Clone(s.Message.Body)}
 		}
 		l.steps = append(l.steps, s)
 	}
@@ -180,15 +207,31 @@ func (l *ledger) balance(held holdings, discarded, deleted tally, trashOn bool) 
 	} else {
 		l.covered["shared entries"]++
 	}
-	final := maps.Clone(most).addGrowth(nil, deleted)
-	maps.DeleteFunc(final, func(reason string, _ int) bool { return trashOn && slices.Contains(restorableReasons, reason) })
+	if ready := l.becameReady(); least["maxlen"] > ready && l.level >= fsm.LevelFullTrash {
+		return fmt.Errorf("unrequested removal: length limits dropped %d copies for good, but only %d became ready", least["maxlen"], ready)
+	}
+	final := maps.Clone(most)
+	maps.DeleteFunc(final, func(reason string, _ int) bool { return trashOn && mustBeTrashed(reason, l.level) })
+	final.addGrowth(nil, deleted)
 	if gone.total() > final.total() {
-		return fmt.Errorf("silent removal: %v are neither queued nor trashed, but only %v are counted as final", gone, final)
+		return fmt.Errorf("silent removal: %v are neither queued nor trashed, but only %v are final, of %v", gone, final, most)
 	}
 	if len(gone) > 0 {
 		l.covered.addGrowth(nil, deleted)
 	}
 	return nil
+}
+
+// becameReady returns the most copies that the entry can have made ready. A client has asked a length limit
+// to drop one copy for each of them, but not the backlog from before the limit.
+func (l *ledger) becameReady() int {
+	n := l.claimed
+	for _, s := range l.steps {
+		if n += len(s.Outcomes); s.Event == fsm.MessageRequeued {
+			n += int(s.Count)
+		}
+	}
+	return n
 }
 
 // checkCopies returns an error if a message has gained a copy that was not published.
@@ -214,7 +257,7 @@ func checkCopies(held holdings, gone tally) error {
 
 // arrivals returns the copies that the entry has published. entered also counts the restored ones.
 func (l *ledger) arrivals() (published tally, entered int) {
-	published = tally{}
+	published, forwarded := tally{}, tally{}
 	for _, s := range l.steps {
 		switch {
 		case s.Event != fsm.MessagePublished:
@@ -225,19 +268,26 @@ func (l *ledger) arrivals() (published tally, entered int) {
 				l.covered["restored as scheduled"]++
 			}
 		case s.Reason == "":
+			copies := published
+			if s.Message.Exchange == forwardExchange {
+				copies = forwarded
+			}
 			for _, o := range s.Outcomes { // a duplicate without a place is a publish that was sent again
 				if o.Sequence != 0 || o.Event == fsm.MessageDuplicate && o.Place.Queue != 0 {
-					published[history.Read(s.Message.Body)]++
+					copies[history.Read(s.Message.Body)]++
 				}
 			}
 		}
 	}
 	l.published.addGrowth(nil, published)
+	l.forwarded.addGrowth(nil, forwarded)
+	l.covered["forwarded"] += forwarded.total()
+	published.addGrowth(nil, forwarded)
 	return published, entered + published.total()
 }
 
 // deductAcks takes the copies that the entry has acknowledged out of gone, and returns their number.
-// Each uses up an acknowledgement that a client has sent.
+// Each uses up an acknowledgement that a client has sent, or a copy that the shovel has stored.
 func (l *ledger) deductAcks(gone tally) (n int, err error) {
 	for _, s := range l.steps {
 		if s.Event != fsm.MessageAcknowledged {
@@ -247,11 +297,18 @@ func (l *ledger) deductAcks(gone tally) (n int, err error) {
 		for at, c := range l.held {
 			named := at.number == s.Place.Queue &&
 				slices.ContainsFunc(s.Runs, func(r fsm.Run) bool { return r.From <= at.sequence && at.sequence <= r.To })
-			if named && left > 0 && gone[c.message] > 0 && l.receipts.acks[c.queuedCopy] > 0 {
+			switch {
+			case !named || left == 0 || gone[c.message] <= 0:
+				continue
+			case l.receipts.acks[c.queuedCopy] > 0:
 				l.receipts.acks[c.queuedCopy]--
-				gone[c.message]--
-				left--
+			case l.forwarded[c.message] > 0:
+				l.forwarded[c.message]--
+			default:
+				continue
 			}
+			gone[c.message]--
+			left--
 		}
 		if left > 0 {
 			return 0, fmt.Errorf("silent removal: no client acknowledged %d copies that left queue %s; gone: %v", left, s.Place.Name, gone)

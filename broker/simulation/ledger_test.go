@@ -13,10 +13,10 @@ import (
 
 // The ledger proves nothing about a removal that the workload does not reach.
 func TestAccountingCoverage(t *testing.T) {
-	const maxSeeds = 12 // two or three are usual
-	missing := append([]string{"confirmed", "acknowledged", "rejected", "expired", "maxlen", "duplicate",
-		"dead_letter_unroutable", "erased", "replaced", "cancelled", "restored", "restored as scheduled",
-		"trash requested", "trash ended", "samples"}, restorableReasons...)
+	const maxSeeds = 24
+	missing := slices.Concat(finalReasons, firstTrashReasons, []string{"dead_letter_unroutable", "delayed_unroutable", "exchange_deleted",
+		"shovel_unroutable", "over_limit", "transient", "selected", "confirmed", "acknowledged", "forwarded", "restored",
+		"restored as scheduled", "trash requested", "trash ended", "samples"})
 	for seed := *first; seed < *first+maxSeeds && len(missing) > 0; seed++ {
 		r := simulate(t, seed, func(c *Cluster) { c.nativeOnly = true })
 		if len(r.Violations) > 0 {
