@@ -20,7 +20,7 @@ func TestTimedOutCancelDoesNotExhaustTheDeliveryLimit(t *testing.T) {
 		s.check(err)
 		d := <-consumer.Deliveries()
 		s.cluster.Net.Late("client", time.Second) // the publish arrives after the alarm
-		confirm, err := s.ch.PublishAsync(s.ctx, "", "nowhere", client.Message{})
+		confirm, err := s.ch.PublishAsync(s.ctx, "", "nowhere", client.Message{AllowUnroutable: true})
 		s.check(err)
 		s.memoryUsed.Store(2 * maxMemory)
 		synctest.Wait()

@@ -25,7 +25,7 @@ func TestCloseReturnsUnderLoad(t *testing.T) {
 		"publisher": func(ctx context.Context, ch *Channel) error {
 			for {
 				time.Sleep(slowStep / 10)
-				if _, err := ch.PublishAsync(ctx, "", "elsewhere", Message{}); err != nil {
+				if _, err := ch.PublishAsync(ctx, "", "elsewhere", Message{AllowUnroutable: true}); err != nil {
 					return err
 				}
 			}

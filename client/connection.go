@@ -320,7 +320,10 @@ func (c *Connection) consumers() (all []*Consumer) {
 // While no leader is reachable, the wait for confirms lasts until ctx ends, so pass a context with
 // a deadline. If ctx ends first, Close still closes the connection, within a second, and returns an
 // error that wraps the context's. Unconfirmed publishes then fail with [ErrClosed], although they
-// may have taken effect. Calling Close again returns nil.
+// may have taken effect.
+//
+// Close also returns an error if a publish of [Channel.PublishAsync] has failed and [Confirm.Wait]
+// has not returned that failure. Calling Close again returns nil.
 func (c *Connection) Close(ctx context.Context) error {
 	c.mu.Lock()
 	c.closing = true
@@ -334,6 +337,9 @@ func (c *Connection) Close(ctx context.Context) error {
 		}
 	}
 	err := c.pub.drain(ctx, c)
+	c.mu.Lock()
+	err = errors.Join(err, c.pub.unread.report())
+	c.mu.Unlock()
 	c.closeChannels(consumers)
 	c.shutdown(ErrClosed)
 	for _, s := range consumers {

@@ -283,7 +283,7 @@ func TestUnreadableMessageEndsItsConsumer(t *testing.T) {
 	if !errors.Is(s.Err(), ErrProtocol) || !errors.Is(s.Err(), native.ErrProperties) {
 		t.Error(s.Err())
 	}
-	if _, err := ch.Publish(ctx, "", "elsewhere", Message{}); err != nil || c.epoch != 1 {
+	if _, err := ch.Publish(ctx, "", "elsewhere", Message{AllowUnroutable: true}); err != nil || c.epoch != 1 {
 		t.Error(err, c.epoch)
 	}
 }

@@ -51,7 +51,8 @@ var (
 	// see [Loss]. The broker delivers the message again, unless it is from a stream without a
 	// cursor.
 	ErrStaleDelivery = errors.New("stale delivery")
-	// ErrReturned means that a mandatory message was not routed to any queue. See [ReturnError].
+	// ErrReturned means that a message was not routed to any queue, although it is mandatory or was
+	// published to the exchange "". See [ReturnError].
 	ErrReturned = errors.New("message returned")
 	// ErrCancelled means that the broker ended a consumer, because its queue was deleted, its
 	// consumer timeout expired, or its user may no longer read the queue. A consumer also ends with it
@@ -107,8 +108,8 @@ func (e *Error) Unwrap() error {
 	return nil
 }
 
-// ReturnError reports the exchange and routing key of a mandatory message that was not routed to
-// any queue. It wraps [ErrReturned].
+// ReturnError reports the exchange and routing key of a message that was not routed to any queue.
+// It wraps [ErrReturned].
 type ReturnError struct{ Exchange, RoutingKey string }
 
 // Error returns a message that names the exchange and the routing key.

@@ -224,7 +224,7 @@ func TestHandleStopsWhilePublishesAreBlocked(t *testing.T) {
 			return nil
 		})
 		s.cluster.Net.Late("client", time.Second) // the publish arrives after the alarm
-		confirm, err := s.ch.PublishAsync(s.ctx, "", "nowhere", client.Message{})
+		confirm, err := s.ch.PublishAsync(s.ctx, "", "nowhere", client.Message{AllowUnroutable: true})
 		s.check(err)
 		s.memoryUsed.Store(2 * maxMemory)
 		stop()

@@ -43,6 +43,8 @@ type link struct {
 	dead  chan struct{} // closed when the network connection fails or is closed
 	cause error         // why the network connection ended; set before the dead channel is closed
 	wg    sync.WaitGroup
+
+	restoreFailures []error // see Loss.Failures; written only until the result of Connection.restore is sent
 }
 
 // Size limits for one message body, and for all partially received bodies on a network connection.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"errors"
 	"log/slog"
 	"slices"
 )
@@ -15,13 +16,18 @@ type Loss struct {
 	// acknowledgement the broker had not confirmed. They may be delivered again, also to another
 	// consumer.
 	Deliveries int
+	// Failures has the broker's refusal of each channel, exchange, queue or binding that could not be
+	// restored. If a binding's exchange or queue is missing, the connection keeps trying to bind them
+	// for five minutes.
+	Failures []error
 	// Reason explains the loss to a person.
 	Reason string
 }
 
 // WithLossHandler sets a function that is called after each reconnection that has lost queues or
-// deliveries. It runs in its own goroutine, and may use or close the connection. Without it, the
-// loss is logged as a warning: to the logger of [WithLogger], or else to [slog.Default].
+// deliveries, or has failed to restore an object. It runs in its own goroutine, and may use or close
+// the connection. Without it, the loss is logged as a warning: to the logger of [WithLogger], or else
+// to [slog.Default].
 func WithLossHandler(handler func(Loss)) Option { return func(o *options) { o.onLoss = handler } }
 
 // noteLostQueue records that a queue must be declared again. The caller holds mu.
@@ -35,7 +41,7 @@ func (c *Connection) noteLostQueue(name string) {
 // reportLoss tells the application what was lost before l became ready.
 func (c *Connection) reportLoss(l *link) {
 	c.mu.Lock()
-	loss := Loss{Deliveries: c.lostDeliveries,
+	loss := Loss{Deliveries: c.lostDeliveries, Failures: l.restoreFailures,
 		Reason: cmp.Or(l.lossReason, "they were deleted or requeued while the client was reconnecting")}
 	for name := range c.lostQueues {
 		loss.Queues = append(loss.Queues, name)
@@ -47,9 +53,12 @@ func (c *Connection) reportLoss(l *link) {
 		c.requests.queueLost(name)
 	}
 	switch {
-	case loss.Deliveries == 0 && loss.Queues == nil:
+	case loss.Deliveries == 0 && loss.Queues == nil && loss.Failures == nil:
 	case c.o.onLoss != nil:
 		go c.o.onLoss(loss) // not waited for, because it may call Close
+	case loss.Failures != nil:
+		c.o.alertLog().Warn("connection to Warren could not restore its topology", "error", errors.Join(loss.Failures...),
+			"queues", loss.Queues, "deliveries", loss.Deliveries, "reason", loss.Reason)
 	default:
 		c.o.alertLog().Warn("connection to Warren lost queues or deliveries", "queues", loss.Queues,
 			"deliveries", loss.Deliveries, "reason", loss.Reason)

@@ -48,7 +48,11 @@ type Message struct {
 	AppID           string         // name of the publishing application
 	Body            []byte         // the payload
 	// Mandatory makes a publish fail with [ErrReturned] if the message is not routed to any queue.
+	// That is the default for the exchange "", except for a direct reply or a cancellation.
 	Mandatory bool
+	// AllowUnroutable lets a publish to the exchange "" succeed although its queue does not exist.
+	// The broker then drops the message. Mandatory takes precedence.
+	AllowUnroutable bool
 	// Transient allows the broker to drop the message after the whole cluster has been down. By
 	// default messages are persistent. A received message is transient unless its publisher set
 	// delivery mode 2, although quorum queues and streams keep it anyway.
@@ -65,6 +69,16 @@ func (m *Message) properties(b []byte) ([]byte, error) {
 	return encodeProperties(b, &p)
 }
 
+// needsQueue reports whether a publish of m fails if it reaches no queue. The client decides that
+// from the count in the confirm, so that the broker need not return the body.
+func (m *Message) needsQueue(exchange, key string) bool {
+	if m.Mandatory || m.AllowUnroutable || exchange != "" {
+		return m.Mandatory
+	}
+	_, cancels := m.Headers[DelayCancelHeader]
+	return !cancels && !isReply(exchange, key)
+}
+
 // Confirmation is the broker's confirm of a publish.
 type Confirmation struct {
 	Routed    uint32 // number of queues that the message was routed to
@@ -77,9 +91,11 @@ type Confirm struct {
 	result Confirmation
 	err    error
 
+	conn          *Connection
+	read          bool // the application has the error, or is in Publish; see unreadFailures
 	exchange, key string
 	channel       uint32
-	mandatory     bool
+	needsQueue    bool
 	sent          bool
 	resent        bool // the publish was also sent before a reconnection, and may have taken effect then
 	// The request IDs of the body's parts are above upload and at most lastPart.
@@ -97,6 +113,11 @@ func (f *Confirm) Done() <-chan struct{} { return f.done }
 func (f *Confirm) Wait(ctx context.Context) (Confirmation, error) {
 	select {
 	case <-f.done:
+		if f.err != nil {
+			f.conn.mu.Lock()
+			f.conn.pub.unread.remove(f)
+			f.conn.mu.Unlock()
+		}
 		return f.result, f.err
 	case <-ctx.Done():
 		return Confirmation{}, ctx.Err()
@@ -119,6 +140,8 @@ type window struct {
 	paused        bool // sending is paused until inFlightBytes falls to half of the limit
 
 	transactions []uint64 // request IDs of transactions that are not fully sent
+
+	unread unreadFailures
 
 	progress   chan struct{}
 	hasWaiters bool // a goroutine waits for the progress channel to be closed
@@ -181,6 +204,7 @@ func (w *window) fail(err error, which func(*Confirm) bool) {
 		if f != nil && which(f) {
 			w.ring[i] = nil
 			f.err = err
+			w.unread.add(f)
 			close(f.done)
 			defer w.release(f)
 		}
@@ -219,14 +243,14 @@ func (w *window) drain(ctx context.Context, c *Connection) error {
 // duplicate. If ctx ends after the message was accepted for sending, it may still be published.
 //
 // Besides the errors of [Channel.PublishAsync], Publish returns [ErrNotFound] if the exchange does
-// not exist, [ErrAccessRefused] if the user may not publish to it, [ErrReturned] if a mandatory
-// message was not routed, [ErrQueueFull] if a length or size limit rejected it, and
+// not exist, [ErrAccessRefused] if the user may not publish to it, [ErrReturned] if a message that
+// is mandatory or for the exchange "" reached no queue, [ErrQueueFull] if a limit rejected it, and
 // [ErrContentTooLarge] if the body does not fit the nodes' memory budget. It returns
 // [ErrOutcomeUnknown] if the network connection was lost and the message cannot be resent safely.
 // That applies with [WithoutDeduplication], and to a direct reply to the ReplyTo address of an AMQP
 // request.
 func (ch *Channel) Publish(ctx context.Context, exchange, key string, m Message) (Confirmation, error) {
-	f, err := ch.PublishAsync(ctx, exchange, key, m)
+	f, err := ch.publish(ctx, exchange, key, &m, true)
 	if err != nil {
 		return Confirmation{}, err
 	}
@@ -234,14 +258,20 @@ func (ch *Channel) Publish(ctx context.Context, exchange, key string, m Message)
 }
 
 // PublishAsync is like [Channel.Publish] but does not wait for the confirm, so many messages can be
-// in flight. The caller must check the returned [Confirm] to learn the outcome. Messages from one
-// goroutine are published in order, and m.Body may be reused once PublishAsync returns.
+// in flight. The returned [Confirm] gives the outcome, and [Connection.Close] reports failures that
+// were not read. Messages from one goroutine are published in order, and m.Body may be reused once
+// PublishAsync returns.
 //
 // PublishAsync blocks only while the publish window (see [WithPublishWindow]) is full or an alarm
 // blocks publishing. If it returns an error, the message was not sent. The error is the context's
 // if ctx ends while it waits, and also matches [ErrBlocked] during an alarm. It is
 // [ErrContentTooLarge] if the body exceeds 512 MiB or the properties do not fit in a frame.
 func (ch *Channel) PublishAsync(ctx context.Context, exchange, key string, m Message) (*Confirm, error) {
+	return ch.publish(ctx, exchange, key, &m, false)
+}
+
+// publish implements PublishAsync. awaited tells whether the caller reports the outcome itself.
+func (ch *Channel) publish(ctx context.Context, exchange, key string, m *Message, awaited bool) (*Confirm, error) {
 	c := ch.conn
 	var scratch [256]byte
 	properties, err := m.properties(scratch[:0])
@@ -252,7 +282,8 @@ func (ch *Channel) PublishAsync(ctx context.Context, exchange, key string, m Mes
 		return nil, fmt.Errorf("%w: body of %d bytes exceeds the limit of %d", ErrContentTooLarge, len(m.Body), maxBody)
 	}
 	size := len(m.Body) + len(properties) + len(exchange) + len(key) + 80
-	f := &Confirm{done: make(chan struct{}), exchange: exchange, key: key, channel: ch.number, mandatory: m.Mandatory, outbound: outbound{frame: make([]byte, 0, size)}}
+	f := &Confirm{done: make(chan struct{}), conn: c, read: awaited, exchange: exchange, key: key, channel: ch.number,
+		needsQueue: m.needsQueue(exchange, key), outbound: outbound{frame: make([]byte, 0, size)}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	w := &c.pub
@@ -322,8 +353,11 @@ func (c *Connection) handleConfirm(ok *native.PublishOK) error {
 		f.err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, replyError(&ok.Reply))
 	case ok.Code != native.OK:
 		f.err = replyError(&ok.Reply)
-	case f.mandatory && ok.Routed == 0:
+	case f.needsQueue && ok.Routed == 0:
 		f.err = &ReturnError{f.exchange, f.key}
+	}
+	if f.err != nil {
+		w.unread.add(f)
 	}
 	f.result = Confirmation{ok.Routed, ok.Duplicate}
 	bytes := len(f.frame) - f.last

@@ -116,7 +116,7 @@ func TestAutoDeleteQueueIsNotRedeclared(t *testing.T) {
 	delete(f.queues, "passing")
 	f.mu.Unlock()
 	f.dropAll()
-	if r, err := ch.Publish(ctx, "", "passing", Message{}); err != nil || r.Routed != 0 {
+	if r, err := ch.Publish(ctx, "", "passing", Message{}); !errors.Is(err, ErrReturned) {
 		t.Fatal(r, err)
 	}
 }
@@ -137,7 +137,7 @@ func TestQueueIsNotRedeclaredAfterTimedOutDelete(t *testing.T) {
 		delete(f.queues, "gone")
 		f.mu.Unlock()
 		f.dropAll()
-		if r, err := ch.Publish(ctx, "", "gone", Message{}); err != nil || r.Routed != 0 {
+		if r, err := ch.Publish(ctx, "", "gone", Message{}); !errors.Is(err, ErrReturned) {
 			t.Fatal(r, err)
 		}
 	})

@@ -25,6 +25,28 @@ type cutter struct {
 	lose native.Type // 0 for none
 	down bool
 	cut  chan struct{} // receives a value when the frame was lost
+
+	hookType native.Type
+	hook     func() // nil for none
+}
+
+// beforeNext calls hook once, before the next frame of type t is forwarded.
+func (c *cutter) beforeNext(t native.Type, hook func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.hookType, c.hook = t, hook
+}
+
+func (c *cutter) runHook(t native.Type) {
+	c.mu.Lock()
+	hook := c.hook
+	if hook == nil || t != c.hookType {
+		c.mu.Unlock()
+		return
+	}
+	c.hook = nil
+	c.mu.Unlock()
+	hook()
 }
 
 func (c *cutter) set(lose native.Type) {
@@ -55,6 +77,7 @@ func (c *cutter) wrap(conn net.Conn) net.Conn {
 			if err != nil || c.loses(t) {
 				return
 			}
+			c.runHook(t)
 			header := binary.BigEndian.AppendUint64(nil, uint64(t)<<32|uint64(len(payload)))
 			if _, err := to.Write(append(header, payload...)); err != nil {
 				return

@@ -87,7 +87,7 @@ func (d *Delivery) Reply(ctx context.Context, m Message) error {
 	if d.CorrelationID != "" {
 		m.CorrelationID = d.CorrelationID
 	}
-	m.Mandatory = false
+	m.Mandatory, m.AllowUnroutable = false, true
 	exchange, key := replyTarget(d.ReplyTo)
 	_, err := d.ch.Publish(ctx, exchange, key, m)
 	return err

@@ -20,8 +20,12 @@ func (c *Connection) restore(l *link) <-chan error {
 			restored <- ErrClosed // or l has failed, and keeps its own cause
 			return
 		}
-		r := &restoration{conn: c, link: l}
-		restored <- r.run()
+		r := &restoration{conn: c, link: l, bindings: map[string]*call{}}
+		err := r.run()
+		restored <- err
+		if err == nil {
+			r.retryBindings()
+		}
 	})
 	return restored
 }
@@ -31,6 +35,8 @@ type restoration struct {
 	conn  *Connection
 	link  *link
 	steps []restoreStep // requests whose responses have not been checked
+
+	bindings map[string]*call // the latest request for each binding, by its key in the topology
 }
 
 func (r *restoration) run() error {
@@ -38,7 +44,7 @@ func (r *restoration) run() error {
 	if _, err := r.await(); err != nil {
 		return err
 	}
-	r.declareQueues(recorded, queues)
+	r.declareTopology(recorded, queues)
 	if _, err := r.await(); err != nil {
 		return err
 	}
@@ -76,8 +82,14 @@ func (r *restoration) send(f native.Frame, head *native.Head) *call {
 // step is like send, but await checks the response.
 func (r *restoration) step(what string, f native.Frame, head *native.Head, consumer *Consumer) *call {
 	k := r.send(f, head)
-	r.steps = append(r.steps, restoreStep{k, what, consumer})
+	r.steps = append(r.steps, restoreStep{call: k, what: what, consumer: consumer})
 	return k
+}
+
+// declare is step for a queue or an exchange.
+func (r *restoration) declare(what string, f native.Frame, head *native.Head, want durability) {
+	head.Channel = controlChannel
+	r.steps = append(r.steps, restoreStep{call: r.send(f, head), what: what, eitherDurability: want.either})
 }
 
 func (r *restoration) qos(ch *Channel, prefetch uint32, perChannel bool) {
@@ -94,8 +106,8 @@ func (r *restoration) await() (retry []*Consumer, err error) {
 	return retry, err
 }
 
-// openChannelsAndFindQueues also declares the exchanges. It returns the topology to restore, and the
-// passive declaration of each queue that no resumed consumer shows to exist.
+// openChannelsAndFindQueues returns the topology to restore, and the passive declaration of each
+// queue that no resumed consumer shows to exist.
 func (r *restoration) openChannelsAndFindQueues() (recorded *topology, queues map[string]*call) {
 	c := r.conn
 	c.mu.Lock()
@@ -111,10 +123,6 @@ func (r *restoration) openChannelsAndFindQueues() (recorded *topology, queues ma
 		}
 	}
 	recorded, queues = c.topologyToRestore(), map[string]*call{}
-	for _, f := range recorded.exchanges {
-		f.Channel = controlChannel
-		r.step("exchange "+f.Name, &f, &f.Head, nil)
-	}
 	consumed := map[string]bool{}
 	for _, s := range c.consumers() {
 		if s.resumedOn == r.link.epoch {
@@ -131,9 +139,9 @@ func (r *restoration) openChannelsAndFindQueues() (recorded *topology, queues ma
 	return recorded, queues
 }
 
-// declareQueues declares the queues that were not found, and all bindings. A loss is noted before
-// the queue is declared again, after which it could no longer be seen.
-func (r *restoration) declareQueues(recorded *topology, found map[string]*call) {
+// declareTopology declares the exchanges, the queues that were not found, and all bindings. A loss
+// is noted before the queue is declared again, after which it could no longer be seen.
+func (r *restoration) declareTopology(recorded *topology, found map[string]*call) {
 	for _, k := range found {
 		select {
 		case <-k.done:
@@ -144,7 +152,12 @@ func (r *restoration) declareQueues(recorded *topology, found map[string]*call) 
 	c := r.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for name, f := range recorded.queues {
+	// The exchanges follow the search for the queues, because the deletion of a queue may have
+	// deleted an auto-delete exchange.
+	for name, e := range recorded.exchanges {
+		r.declare("exchange "+name, &e.ExchangeDeclare, &e.Head, e.durability)
+	}
+	for name, q := range recorded.queues {
 		k := found[name]
 		if k == nil || k.err == nil {
 			continue
@@ -152,12 +165,11 @@ func (r *restoration) declareQueues(recorded *topology, found map[string]*call) 
 		if errors.Is(k.err, ErrNotFound) || errors.Is(k.err, ErrResourceLocked) {
 			c.noteLostQueue(name)
 		}
-		f.Channel = controlChannel
-		r.step("queue "+name, &f, &f.Head, nil)
+		r.declare("queue "+name, &q.QueueDeclare, &q.Head, q.durability)
 	}
-	for _, b := range recorded.bindings {
+	for key, b := range recorded.bindings {
 		f := &native.Bind{Head: controlHead(0), Binding: b}
-		r.step("binding of "+b.Destination+" to "+b.Exchange, f, &f.Head, nil)
+		r.bindings[key] = r.step("binding of "+b.Destination+" to "+b.Exchange, f, &f.Head, nil)
 	}
 }
 
@@ -184,6 +196,8 @@ type restoreStep struct {
 	call     *call
 	what     string
 	consumer *Consumer
+
+	eitherDurability bool // the step also succeeds if its object exists with the other durability
 }
 
 // lockRetryPeriod is the minimum time for which the client retries restoring an object that the
@@ -225,7 +239,7 @@ func (c *Connection) awaitSteps(l *link, steps []restoreStep) (retry []*Consumer
 		}
 		var refused *Error
 		switch err := s.call.err; {
-		case err == nil:
+		case err == nil, s.eitherDurability && hasOtherDurability(err):
 		case !errors.As(err, &refused):
 			return nil, fmt.Errorf("restoring %s: %w", s.what, err)
 		case c.isTransient(l, s):
@@ -239,6 +253,8 @@ func (c *Connection) awaitSteps(l *link, steps []restoreStep) (retry []*Consumer
 			if s.consumer != nil {
 				s.consumer.remove()
 				s.consumer.end(err)
+			} else {
+				l.restoreFailures = append(l.restoreFailures, fmt.Errorf("restoring %s: %w", s.what, err))
 			}
 		}
 	}

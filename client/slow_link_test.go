@@ -70,7 +70,7 @@ func TestSlowConsumerDoesNotStallConnection(t *testing.T) {
 		time.Sleep(time.Minute / 4) // this idle period must not cause a heartbeat timeout
 		for i := range count {
 			if i%1000 == 0 {
-				if _, err := ch.Publish(ctx, "", "elsewhere", Message{}); err != nil {
+				if _, err := ch.Publish(ctx, "", "elsewhere", Message{AllowUnroutable: true}); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -12,13 +12,25 @@ import (
 // not. As in RabbitMQ's clients, they are redeclared after each reconnection, which is a no-op for
 // those that still exist. It is guarded by the Connection's mu.
 type topology struct {
-	exchanges map[string]native.ExchangeDeclare
-	queues    map[string]native.QueueDeclare
+	exchanges map[string]declaredExchange
+	queues    map[string]declaredQueue
 	bindings  map[string]native.Binding
 
 	bindingsAt map[endpoint]map[string]struct{} // the keys in bindings, by source and by destination
 	consumers  map[string]int                   // by queue
 }
+
+// declaredExchange and declaredQueue hold the request that creates the object if it is missing.
+type (
+	declaredExchange struct {
+		native.ExchangeDeclare
+		durability
+	}
+	declaredQueue struct {
+		native.QueueDeclare
+		durability
+	}
+)
 
 // endpoint is a queue or an exchange.
 type endpoint struct {
@@ -32,7 +44,7 @@ func endpointsOf(b *native.Binding) [2]endpoint {
 
 func (t *topology) init() {
 	if t.exchanges == nil {
-		t.exchanges, t.queues, t.bindings = map[string]native.ExchangeDeclare{}, map[string]native.QueueDeclare{},
+		t.exchanges, t.queues, t.bindings = map[string]declaredExchange{}, map[string]declaredQueue{},
 			map[string]native.Binding{}
 		t.bindingsAt, t.consumers = map[endpoint]map[string]struct{}{}, map[string]int{}
 	}
@@ -92,10 +104,14 @@ func (t *topology) forgetQueue(name string) {
 }
 
 // Exchange describes an exchange for [Channel.DeclareExchange].
+//
+// If neither Durable nor Transient is set, a new exchange is durable unless it is auto-delete, and
+// an existing one may have either durability.
 type Exchange struct {
 	Name       string
 	Kind       string         // direct, fanout, topic, headers, or a plugin type such as x-consistent-hash
-	Durable    bool           // survives a restart of the whole cluster
+	Durable    bool           // must survive a restart of the whole cluster
+	Transient  bool           // must be deleted by such a restart
 	AutoDelete bool           // deleted when its last binding is removed
 	Internal   bool           // receives messages only from other exchanges
 	Arguments  map[string]any // optional settings, such as alternate-exchange
@@ -103,9 +119,13 @@ type Exchange struct {
 }
 
 // Queue describes a queue for [Channel.DeclareQueue].
+//
+// If neither Durable nor Transient is set, a new queue is durable unless it is exclusive, auto-delete
+// or has a generated name, and an existing one may have either durability.
 type Queue struct {
 	Name       string         // if empty, a name is generated; see QueueState.Name
-	Durable    bool           // survives a restart of the whole cluster
+	Durable    bool           // must survive a restart of the whole cluster
+	Transient  bool           // must be deleted by such a restart
 	Exclusive  bool           // private to this connection; deleted when it disconnects
 	AutoDelete bool           // deleted when its last consumer ends
 	Arguments  map[string]any // optional settings, such as x-message-ttl
@@ -133,14 +153,23 @@ func (ch *Channel) DeclareExchange(ctx context.Context, e Exchange) error {
 	if err != nil {
 		return err
 	}
-	d := native.ExchangeDeclare{Head: ch.head(0), Name: e.Name, Kind: e.Kind, Durable: e.Durable, AutoDelete: e.AutoDelete,
+	want, err := durabilityOf(e.Durable, e.Transient, e.AutoDelete)
+	if err != nil {
+		return err
+	}
+	d := native.ExchangeDeclare{Head: ch.head(0), Name: e.Name, Kind: e.Kind, Durable: want.durable, AutoDelete: e.AutoDelete,
 		Internal: e.Internal, Arguments: args, Passive: e.Passive}
-	return ch.do(ctx, &call{onSuccess: func(*call) {
+	record := func(*call) {
 		if !d.Passive {
 			ch.conn.topology.init()
-			ch.conn.topology.exchanges[d.Name] = d
+			ch.conn.topology.exchanges[d.Name] = declaredExchange{d, want}
 		}
-	}}, func(rid uint64) native.Frame { d.RID = rid; return &d })
+	}
+	return ch.declare(ctx, want, nil, record, func(rid uint64, durable bool) native.Frame {
+		f := d
+		f.RID, f.Durable = rid, durable
+		return &f
+	})
 }
 
 // DeclareQueue creates a queue unless an equivalent one exists, and returns its state. It returns
@@ -153,6 +182,10 @@ func (ch *Channel) DeclareExchange(ctx context.Context, e Exchange) error {
 // empty. It is not recreated if this connection deleted it, or had a consumer that was cancelled by
 // the deletion.
 func (ch *Channel) DeclareQueue(ctx context.Context, q Queue) (QueueState, error) {
+	want, err := durabilityOf(q.Durable, q.Transient, q.Exclusive || q.AutoDelete || q.Name == "")
+	if err != nil {
+		return QueueState{}, err
+	}
 	args, err := ch.prepareQueue(ctx, &q)
 	if err != nil {
 		return QueueState{}, err
@@ -161,15 +194,20 @@ func (ch *Channel) DeclareQueue(ctx context.Context, q Queue) (QueueState, error
 	if q.Name == "" && !q.Passive {
 		q.Name = "warren.gen-" + rand.Text()
 	}
-	d := native.QueueDeclare{Head: ch.head(0), Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive, AutoDelete: q.AutoDelete,
+	d := native.QueueDeclare{Head: ch.head(0), Name: q.Name, Durable: want.durable, Exclusive: q.Exclusive, AutoDelete: q.AutoDelete,
 		Arguments: args, Passive: q.Passive}
 	var ok native.QueueDeclareOK
-	err = ch.do(ctx, &call{response: &ok, onSuccess: func(*call) {
+	record := func(*call) {
 		if !d.Passive {
 			ch.conn.topology.init()
-			ch.conn.topology.queues[d.Name] = d
+			ch.conn.topology.queues[d.Name] = declaredQueue{d, want}
 		}
-	}}, func(rid uint64) native.Frame { d.RID = rid; return &d })
+	}
+	err = ch.declare(ctx, want, &ok, record, func(rid uint64, durable bool) native.Frame {
+		f := d
+		f.RID, f.Durable = rid, durable
+		return &f
+	})
 	return QueueState{ok.Name, ok.Messages, ok.Consumers}, err
 }
 
@@ -210,7 +248,7 @@ func (ch *Channel) Purge(ctx context.Context, queue string) (uint64, error) {
 
 // Bind routes the messages of an exchange that match key, or arguments for a headers exchange, to a
 // queue. It returns [ErrNotFound] if the exchange or the queue does not exist. The binding is
-// declared again after each reconnection.
+// declared again after each reconnection, even if another client has removed it.
 func (ch *Channel) Bind(ctx context.Context, exchange, queue, key string, arguments map[string]any) error {
 	return ch.bind(ctx, native.ToQueue, exchange, queue, key, arguments)
 }

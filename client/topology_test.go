@@ -16,7 +16,7 @@ func abandonAll(n int) *Connection {
 	for i := range n {
 		name := strconv.Itoa(i)
 		c.topology.addBinding(&native.Binding{DestinationKind: native.ToQueue, Destination: name, Exchange: "x"})
-		c.topology.queues[name] = native.QueueDeclare{Name: name, AutoDelete: true}
+		c.topology.queues[name] = declaredQueue{QueueDeclare: native.QueueDeclare{Name: name, AutoDelete: true}}
 		c.topology.countConsumers(name, 1)
 		ch.consumers[name] = &Consumer{ch: ch, confirmed: true, request: native.Consume{ConsumerTag: name, Queue: name}}
 	}

@@ -17,6 +17,15 @@ type Tx struct {
 	err error
 
 	settled map[int]*Delivery // the deliveries that the transaction settles, by index in ops
+
+	publishes int             // number of publishes in ops
+	required  []requiredRoute // the publishes that must reach a queue
+}
+
+// requiredRoute is a publish that must reach a queue.
+type requiredRoute struct {
+	index         int // among the transaction's publishes
+	exchange, key string
 }
 
 // Tx starts a transaction on the channel. Nothing is sent before [Tx.Commit].
@@ -28,6 +37,10 @@ func (t *Tx) Publish(exchange, key string, m Message) {
 	if err != nil && t.err == nil {
 		t.err = err
 	}
+	if m.needsQueue(exchange, key) {
+		t.required = append(t.required, requiredRoute{t.publishes, exchange, key})
+	}
+	t.publishes++
 	t.ops = append(t.ops, native.Operation{Kind: native.TypePublish, Exchange: exchange, RoutingKey: key, Properties: properties,
 		Body: m.Body, Mandatory: m.Mandatory})
 }
@@ -109,8 +122,11 @@ func (t *Tx) prepare(k *call) (ops []native.Operation) {
 const maxTxInline = 8 << 20
 
 // Commit sends the transaction and waits until the cluster has applied it. It returns the number of
-// queues that each publish was routed to, in order. An unroutable mandatory message shows as a
-// count of 0, not as an error. A transaction that publishes waits while an alarm blocks publishing.
+// queues that each publish was routed to, in order. A transaction that publishes waits while an
+// alarm blocks publishing.
+//
+// If a message reaches no queue and [Channel.Publish] would fail for that reason, Commit returns the
+// counts and [ErrReturned]. The rest of the transaction has then taken effect, so do not repeat it.
 //
 // If the network connection is lost before the response arrives, the client resends the transaction
 // only if that has certainly had no effect, because the next leader still has all deliveries that
@@ -164,5 +180,13 @@ func (t *Tx) Commit(ctx context.Context) ([]uint32, error) {
 		}
 		return b
 	})
-	return ok.Routed, err
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range t.required {
+		if r.index < len(ok.Routed) && ok.Routed[r.index] == 0 {
+			return ok.Routed, fmt.Errorf("the transaction was committed without a message: %w", &ReturnError{r.exchange, r.key})
+		}
+	}
+	return ok.Routed, nil
 }

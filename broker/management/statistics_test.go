@@ -222,7 +222,7 @@ func TestNativeOutcomesAreCounted(t *testing.T) {
 		}
 		get(false)
 		for _, key := range []string{"q", "q", "nowhere"} {
-			_, err = ch.Publish(ctx, "", key, client.Message{})
+			_, err = ch.Publish(ctx, "", key, client.Message{AllowUnroutable: true})
 			o.check(err)
 		}
 		if _, err = ch.Publish(ctx, "", "nowhere", client.Message{Mandatory: true}); err == nil {

@@ -134,7 +134,7 @@ func TestAcksWorkAfterReconnectDuringAlarm(t *testing.T) {
 	}
 	var confirms []*client.Confirm
 	for range 8 { // 8 MiB in total, more than the broker queues for one channel
-		confirms = append(confirms, must[*client.Confirm](t)(ch.PublishAsync(testContext(t), "", "elsewhere", client.Message{Body: make([]byte, 1<<20)})))
+		confirms = append(confirms, must[*client.Confirm](t)(ch.PublishAsync(testContext(t), "", "elsewhere", client.Message{AllowUnroutable: true, Body: make([]byte, 1<<20)})))
 	}
 	r := connect(t, node)
 	memoryUsed.Store(2 << 20)
@@ -179,19 +179,19 @@ func TestAcksOvertakeLargeBlockedPublishes(t *testing.T) {
 	const size = 5 << 20 // more than the broker buffers
 	for name, begin := range map[string]func(*client.Channel) (wait func() error){
 		"one large message": func(ch *client.Channel) func() error {
-			confirm := must[*client.Confirm](t)(ch.PublishAsync(testContext(t), "", "elsewhere", client.Message{Body: make([]byte, size)}))
+			confirm := must[*client.Confirm](t)(ch.PublishAsync(testContext(t), "", "elsewhere", client.Message{AllowUnroutable: true, Body: make([]byte, size)}))
 			return func() error { _, err := confirm.Wait(testContext(t)); return err }
 		},
 		"many": func(ch *client.Channel) func() error {
 			var last *client.Confirm
 			for range size / native.MaxInlineBody {
-				last = must[*client.Confirm](t)(ch.PublishAsync(testContext(t), "", "elsewhere", client.Message{Body: make([]byte, native.MaxInlineBody)}))
+				last = must[*client.Confirm](t)(ch.PublishAsync(testContext(t), "", "elsewhere", client.Message{AllowUnroutable: true, Body: make([]byte, native.MaxInlineBody)}))
 			}
 			return func() error { _, err := last.Wait(testContext(t)); return err }
 		},
 		"a transaction": func(ch *client.Channel) func() error {
 			tx, done := ch.Tx(), make(chan error, 1)
-			tx.Publish("", "elsewhere", client.Message{Body: make([]byte, size)})
+			tx.Publish("", "elsewhere", client.Message{AllowUnroutable: true, Body: make([]byte, size)})
 			go func() {
 				_, err := tx.Commit(testContext(t))
 				done <- err

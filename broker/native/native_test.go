@@ -174,7 +174,7 @@ func TestErrorsMatchClientSentinels(t *testing.T) {
 		want error
 	}{
 		"missing queue":              {second(ch.DeclareQueue(testContext(t), client.Queue{Name: "none", Passive: true})), client.ErrNotFound},
-		"inequivalent":               {second(ch.DeclareQueue(testContext(t), client.Queue{Name: "q"})), client.ErrPreconditionFailed},
+		"inequivalent":               {second(ch.DeclareQueue(testContext(t), client.Queue{Name: "q", Transient: true})), client.ErrPreconditionFailed},
 		"reserved name":              {second(ch.DeclareQueue(testContext(t), client.Queue{Name: "amq.mine"})), client.ErrAccessRefused},
 		"missing exchange":           {second(ch.Publish(testContext(t), "none", "k", client.Message{})), client.ErrNotFound},
 		"returned":                   {second(ch.Publish(testContext(t), "", "none", client.Message{Mandatory: true})), client.ErrReturned},

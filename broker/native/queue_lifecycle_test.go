@@ -102,7 +102,7 @@ func TestRule12LeaderChangeDeletesExclusiveQueues(t *testing.T) {
 func TestRule13TransientStateIsDroppedOnlyOnColdStart(t *testing.T) {
 	node := start(t)
 	_, ch := dial(t, node)
-	declare(t, ch, client.Queue{Name: "transient"})
+	declare(t, ch, client.Queue{Name: "transient", Transient: true})
 	declare(t, ch, client.Queue{Name: "durable", Durable: true})
 	must[client.Confirmation](t)(ch.Publish(testContext(t), "", "durable", client.Message{Body: []byte("kept")}))
 	must[client.Confirmation](t)(ch.Publish(testContext(t), "", "durable", client.Message{Body: []byte("dropped"), Transient: true}))

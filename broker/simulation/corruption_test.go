@@ -173,7 +173,7 @@ func TestBusyLeaderThatCouldNotStepDownIsRepaired(t *testing.T) {
 		defer stop()
 		publisher.Go(func() {
 			for ; busy.Err() == nil; time.Sleep(10 * time.Millisecond) {
-				_, _ = ch.Publish(busy, "", "nowhere", client.Message{})
+				_, _ = ch.Publish(busy, "", "nowhere", client.Message{AllowUnroutable: true})
 			}
 		})
 		c.mustStart(t, (node+1)%Nodes)

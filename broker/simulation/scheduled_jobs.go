@@ -190,7 +190,7 @@ func (p *planner) bind(q *plannedQueue) error {
 }
 
 func (p *planner) declareExchange() error {
-	return p.agent.ch.DeclareExchange(p.waiting, client.Exchange{Name: p.exchange, Kind: "direct"})
+	return p.agent.ch.DeclareExchange(p.waiting, client.Exchange{Name: p.exchange, Kind: "direct", Transient: true})
 }
 
 func (p *planner) setSchedules(q *plannedQueue, schedules bool) (err error) {

@@ -322,9 +322,9 @@ func writeTransactions(s *session) {
 // writeConnectionState creates state that a restart removes.
 func writeConnectionState(s *session) {
 	s.declare(client.Queue{Name: "exclusive", Exclusive: true})
-	s.declare(client.Queue{Name: "transient"})
+	s.declare(client.Queue{Name: "transient", Transient: true})
 	s.queue("mixed", nil, "persistent")
-	check(s.t, s.ch.DeclareExchange(s.ctx, client.Exchange{Name: "transient", Kind: "fanout"}))
+	check(s.t, s.ch.DeclareExchange(s.ctx, client.Exchange{Name: "transient", Kind: "fanout", Transient: true}))
 	for _, queue := range []string{"exclusive", "transient", "mixed"} {
 		check(s.t, s.ch.Bind(s.ctx, "transient", queue, "", nil))
 	}

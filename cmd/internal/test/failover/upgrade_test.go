@@ -107,7 +107,7 @@ func (u *upgrade) leaveBehind(n *node) {
 	ch := u.Channel()
 	// The log is kept back to the older of two snapshots, and while it is smaller than a snapshot.
 	for range 8 {
-		_, err := ch.Publish(u.t.Context(), "", "unroutable", client.Message{Body: make([]byte, 1<<20)})
+		_, err := ch.Publish(u.t.Context(), "", "unroutable", client.Message{AllowUnroutable: true, Body: make([]byte, 1<<20)})
 		u.check(err)
 	}
 	for range 4 {

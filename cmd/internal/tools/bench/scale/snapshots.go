@@ -112,7 +112,8 @@ func (c *cluster) logBytes(ctx context.Context) (sum int, err error) {
 func (c *cluster) pad(ctx context.Context, bytes int) error {
 	body := make([]byte, paddingBytes)
 	for ; bytes > 0; bytes -= paddingBytes {
-		if _, err := c.ch.Publish(ctx, "", "no such queue", client.Message{Body: body[:min(bytes, paddingBytes)]}); err != nil {
+		m := client.Message{Body: body[:min(bytes, paddingBytes)], AllowUnroutable: true}
+		if _, err := c.ch.Publish(ctx, "", "no such queue", m); err != nil {
 			return err
 		}
 	}

@@ -146,8 +146,9 @@ func (s *native) DeleteQueue(ctx context.Context, queue string) (bool, error) {
 	return err == nil, unexpected(err)
 }
 
+// message allows p to be unroutable, as the clients of the other protocols do.
 func message(p Publish) client.Message {
-	m := client.Message{Body: p.Body, MessageID: p.ID, Headers: p.Headers, Priority: p.Priority}
+	m := client.Message{Body: p.Body, MessageID: p.ID, Headers: p.Headers, Priority: p.Priority, AllowUnroutable: true}
 	if p.Expiration > 0 {
 		m.Expiration = strconv.FormatInt(p.Expiration.Milliseconds(), 10)
 	}
