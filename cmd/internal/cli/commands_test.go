@@ -35,7 +35,7 @@ func TestCommandsOnSingleNode(t *testing.T) {
 	if out := warren(t, "a\nb\nc\n", "publish", "orders", "order.1.paid"); out != "confirmed 3\n" {
 		t.Errorf("publish of lines: %q", out)
 	}
-	if out := warren(t, "", "publish", "orders", "elsewhere", "--body", "x"); out != "confirmed 1 (1 not routed to any queue)\n" {
+	if out := warren(t, "", "publish", "orders", "elsewhere", "--body", "x", "--allow-unroutable"); out != "confirmed 1 (1 not routed to any queue)\n" {
 		t.Errorf("unroutable publish: %q", out)
 	}
 
@@ -128,7 +128,7 @@ func TestErrorsAreOneLine(t *testing.T) {
 		"no such queue":         {"get", "missing"},
 		"consume missing queue": {"consume", "missing", "--count", "1"},
 		"no such exchange":      {"publish", "missing", "key", "--body", "b"},
-		"no route":              {"publish", "", "missing", "--body", "b", "--mandatory"},
+		"no route":              {"publish", "", "missing", "--body", "b"},
 		"bind missing queue":    {"bind", "amq.topic", "missing"},
 		"connection refused":    {"list", "queues", "--servers", "127.0.0.1:1", "--timeout", "300ms"},
 		"no message arrives":    {"consume", "waiting", "--count", "1", "--wait", "50ms"},

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -22,7 +23,8 @@ type declareExchange struct {
 	arguments
 	Name       string `arg:"" help:"Exchange name."`
 	Type       string `default:"direct" enum:"direct,fanout,topic,headers,x-delayed-message,x-consistent-hash,x-modulus-hash,x-random,x-local-random,x-message-deduplication" help:"Exchange type: direct, fanout, topic, headers, x-consistent-hash, x-modulus-hash, x-random, x-local-random, x-delayed-message (requires the argument x-delayed-type) or x-message-deduplication (requires x-cache-size)."`
-	Durable    bool   `help:"Keep the exchange and its bindings when a single-node broker or the whole cluster restarts. By default, that deletes them."`
+	Durable    bool   `xor:"durability" help:"Require an exchange that survives a restart of a single-node broker or of the whole cluster. A new exchange is durable by default, unless it is auto-delete."`
+	Transient  bool   `xor:"durability" help:"Require an exchange that is deleted, with its bindings, when a single-node broker or the whole cluster restarts."`
 	AutoDelete bool   `help:"Delete the exchange when its last binding is removed."`
 	Internal   bool   `help:"Accept messages only from other exchanges."`
 }
@@ -32,22 +34,28 @@ func (d *declareExchange) Run(ctx context.Context, std Streams) error {
 	args := d.definition()
 	return d.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
 		before := findExchange(ctx, ch, d.Name)
-		err := ch.DeclareExchange(ctx, client.Exchange{Name: d.Name, Kind: d.Type, Durable: d.Durable, AutoDelete: d.AutoDelete,
-			Internal: d.Internal, Arguments: args.table})
-		if err := args.explain(err, std.Err); err != nil {
+		exchange := client.Exchange{Name: d.Name, Kind: d.Type, Durable: d.Durable, Transient: d.Transient,
+			AutoDelete: d.AutoDelete, Internal: d.Internal, Arguments: args.table}
+		if err := args.explain(ch.DeclareExchange(ctx, exchange), std.Err); err != nil {
 			return err
 		}
 		warnAll(std.Err, declared(ctx, ch, args.table).ExchangeWarnings())
-		if !d.Durable {
-			warnNotDurable(std.Err, "exchange", "bindings")
+		if !d.Durable && !d.Transient {
+			exchange.Durable = true
+			warnIfTransient(std.Err, ch.DeclareExchange(ctx, exchange), "exchange", "bindings")
 		}
 		noteIfPresent(std.Err, before, "the exchange already exists")
 		return printLine(std.Out, "declared exchange %s", d.Name)
 	})
 }
 
-// warnNotDurable advises a deletion, because a second declaration cannot change durability.
-func warnNotDurable(w io.Writer, kind, contents string) {
+// warnIfTransient takes the result of declaring an object again as durable, which shows its
+// durability even to a user who may not list it. The warning advises a deletion, because a
+// declaration cannot change durability.
+func warnIfTransient(w io.Writer, redeclared error, kind, contents string) {
+	if !errors.Is(redeclared, client.ErrPreconditionFailed) {
+		return
+	}
 	warn(w, fmt.Sprintf("the %s and its %s will not survive a restart of a single-node broker or of the whole cluster; "+
 		"for a durable %[1]s, delete this one and declare it with --durable", kind, contents))
 }
@@ -56,7 +64,8 @@ type declareQueue struct {
 	target
 	arguments
 	Name       string `arg:"" help:"Queue name."`
-	Durable    bool   `help:"Keep the queue and its persistent messages when a single-node broker or the whole cluster restarts. By default, that deletes them."`
+	Durable    bool   `xor:"durability" help:"Require a queue that survives a restart of a single-node broker or of the whole cluster. A new queue is durable by default, unless it is auto-delete or has no name."`
+	Transient  bool   `xor:"durability" help:"Require a queue that is deleted, with its messages, when a single-node broker or the whole cluster restarts."`
 	AutoDelete bool   `help:"Delete the queue when its last consumer unsubscribes."`
 }
 
@@ -68,7 +77,8 @@ func (d *declareQueue) Run(ctx context.Context, std Streams) error {
 		if d.Name != "" { // otherwise the broker names the queue
 			before = findQueue(ctx, ch, d.Name)
 		}
-		q, err := ch.DeclareQueue(ctx, client.Queue{Name: d.Name, Durable: d.Durable, AutoDelete: d.AutoDelete, Arguments: args.table})
+		queue := client.Queue{Name: d.Name, Durable: d.Durable, Transient: d.Transient, AutoDelete: d.AutoDelete, Arguments: args.table}
+		q, err := ch.DeclareQueue(ctx, queue)
 		if err := args.explain(err, std.Err); err != nil {
 			return err
 		}
@@ -80,8 +90,10 @@ func (d *declareQueue) Run(ctx context.Context, std Streams) error {
 			}
 		}
 		warnAll(std.Err, declared(ctx, ch, args.table).QueueWarnings(kind))
-		if !d.Durable {
-			warnNotDurable(std.Err, "queue", "messages")
+		if !d.Durable && !d.Transient {
+			queue.Name, queue.Durable = q.Name, true
+			_, err := ch.DeclareQueue(ctx, queue)
+			warnIfTransient(std.Err, err, "queue", "messages")
 		}
 		noteIfPresent(std.Err, before, "the queue already exists")
 		return printLine(std.Out, "declared queue %s: %d messages ready, %d consumers", q.Name, q.Messages, q.Consumers)

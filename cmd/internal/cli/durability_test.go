@@ -5,36 +5,43 @@ import (
 	"testing"
 )
 
-// A declaration warns exactly if a restart deletes its object. Standard output does not depend on that.
-func TestDeclareWarnsOfWhatARestartDeletes(t *testing.T) {
+// A declaration warns if a restart deletes its object and no flag asked for that. Standard output does
+// not depend on the warning.
+func TestDeclaredObjectsSurviveARestart(t *testing.T) {
 	flags := anyPorts(t.TempDir())
 	node := startNode(t, flags...)
 	t.Setenv("WARREN_SERVERS", node.native)
 	warren(t, "", words("set vhost quorum --default-queue-type quorum")...)
 	cases := []struct {
 		kind, name, vhost, flags string
-		survives                 bool
+		survives, warns          bool
 	}{
-		{"queue", "q-plain", "/", "", false},
-		{"queue", "q-plain", "/", "", false}, // exists already
-		{"queue", "q-plain", "quorum", "", false},
-		{"queue", "q-auto", "/", "--auto-delete", false},
-		{"queue", "q-durable", "/", "--durable", true},
-		{"queue", "q-durable", "quorum", "--durable", true},
-		{"stream", "s-plain", "/", "", true},
-		{"exchange", "x-plain", "/", "", false},
-		{"exchange", "x-durable", "/", "--durable", true},
+		{"queue", "q-plain", "/", "", true, false},
+		{"queue", "q-plain", "/", "--durable", true, false},
+		{"queue", "q-plain", "quorum", "", true, false},
+		{"queue", "q-transient", "/", "--transient", false, false},
+		{"queue", "q-transient", "/", "", false, true}, // exists already
+		{"queue", "q-auto", "/", "--auto-delete", false, true},
+		{"queue", "q-kept", "/", "--auto-delete --durable", true, false},
+		{"queue", "q-kept", "/", "--auto-delete", true, false},
+		{"stream", "s-plain", "/", "", true, false},
+		{"exchange", "x-plain", "/", "", true, false},
+		{"exchange", "x-transient", "/", "--transient", false, false},
+		{"exchange", "x-transient", "/", "", false, true},
 	}
 	for _, c := range cases {
 		out, warning, status := try("", append([]string{"declare", c.kind, c.name, "--vhost", c.vhost}, words(c.flags)...)...)
-		warned := strings.Contains(warning, "will not survive a restart") && strings.Contains(warning, "--durable")
-		if status != 0 || warned == c.survives || !strings.HasPrefix(out, "declared "+c.kind) || strings.Count(out, "\n") != 1 {
+		warned := strings.Contains(warning, "will not survive a restart")
+		if status != 0 || warned != c.warns || !strings.HasPrefix(out, "declared "+c.kind) || strings.Count(out, "\n") != 1 {
 			t.Errorf("%+v: got status %d, output %q and warning %q", c, status, out, warning)
 		}
 	}
+	expectOutput(t, "declare queue q-plain --transient", 1, "inequivalent arg 'durable'")
+	expectOutput(t, "declare exchange x-transient --durable", 1, "inequivalent arg 'durable'")
+	expectOutput(t, "declare queue q-both --durable --transient", 2, "--transient")
 	for _, vhost := range []string{"/", "quorum"} {
-		warren(t, "", words("publish '' q-durable --body transient --transient --vhost "+vhost)...)
-		warren(t, "", words("publish '' q-durable --body default --vhost "+vhost)...)
+		warren(t, "", words("publish '' q-plain --body transient --transient --vhost "+vhost)...)
+		warren(t, "", words("publish '' q-plain --body default --vhost "+vhost)...)
 	}
 
 	node.stop()
@@ -45,5 +52,5 @@ func TestDeclareWarnsOfWhatARestartDeletes(t *testing.T) {
 			t.Errorf("%+v: after a restart, the vhost has:\n%s", c, list)
 		}
 	}
-	runSteps(t, step{line: "get q-durable", out: "default"}, step{line: "get q-durable --vhost quorum", out: "transient"})
+	runSteps(t, step{line: "get q-plain", out: "default"}, step{line: "get q-plain --vhost quorum", out: "transient"})
 }

@@ -44,7 +44,7 @@ func TestHeaderTypeInference(t *testing.T) {
 	expectOutput(t, `publish amq.fanout --body x --header zip=01234 --header tel=+4930 --header a=-0 --header b=-7 --header c="5"`, 0, "confirmed 1")
 	expectOutput(t, "peek q --json --header zip=01234", 0, `{"a":"-0","b":-7,"c":"5","tel":"+4930","zip":"01234"}`)
 	expectOutput(t, "bind amq.headers q --argument zip=01234", 0, "bound")
-	expectOutput(t, "publish amq.headers --body x --header zip=1234", 0, "not routed to any queue")
+	expectOutput(t, "publish amq.headers --body x --header zip=1234", 1, "to no queue")
 	expectOutput(t, "publish amq.headers --body x --header zip=01234", 0, "confirmed 1\n")
 }
 

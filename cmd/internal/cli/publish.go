@@ -31,10 +31,12 @@ type publish struct {
 	Header      map[string]string `mapsep:"none" placeholder:"KEY=VALUE" help:"Message header (repeatable). Unquoted true, false and integers without a leading 0 or + are typed. x-delay takes milliseconds or a duration such as 5s."`
 	FilterValue *string           `placeholder:"VALUE" help:"Value by which the consumers of a stream can filter the messages."`
 	Transient   bool              `help:"Publish transient messages, which a classic queue deletes when a single-node broker or the whole cluster restarts. By default, messages are persistent."`
-	Mandatory   bool              `help:"Fail if a message is not routed to any queue."`
+
+	AllowUnroutable bool `xor:"routing" help:"Succeed even if a message reaches no queue and is dropped, or a cancellation finds no message."`
+	Mandatory       bool `xor:"routing" help:"Fail if a message reaches no queue. This is the default."`
 }
 
-// Run publishes the messages and fails unless all of them are confirmed.
+// Run publishes the messages and fails unless all of them are routed and confirmed.
 func (p *publish) Run(ctx context.Context, std Streams) error {
 	m, err := p.message()
 	if err != nil {
@@ -46,14 +48,10 @@ func (p *publish) Run(ctx context.Context, std Streams) error {
 	}
 	p.warnOfIgnoredFlags(std.Err, m)
 	var sum confirms
-	var hint string
 	err = p.withConnection(ctx, func(conn *client.Connection) error {
 		err := p.sendAll(ctx, conn, m, bodies, &sum)
-		if sum.unrouted > 0 && err == nil || errors.Is(err, client.ErrReturned) {
-			hint = p.routingHint(ctx, conn)
-		}
-		if err != nil && hint != "" {
-			return fmt.Errorf("%w%s", err, hint)
+		if errors.Is(err, client.ErrReturned) {
+			return fmt.Errorf("%w; %s", err, p.routingHint(ctx, conn))
 		}
 		return err
 	}, client.WithPublishWindow(publishWindow, client.DefaultWindowBytes))
@@ -66,17 +64,14 @@ func (p *publish) Run(ctx context.Context, std Streams) error {
 	note := ""
 	if p.cancels() && sum.unrouted > 0 {
 		note = fmt.Sprintf(" (%d cancelled nothing)", sum.unrouted)
-		warn(std.Err, errNothingCancelled.Error()+"; --mandatory makes this an error")
 	} else if sum.unrouted > 0 {
 		note = fmt.Sprintf(" (%d not routed to any queue)", sum.unrouted)
-		warn(std.Err, fmt.Sprintf("%d of %d messages reached no queue: check the exchange and the routing key; "+
-			"--mandatory makes this an error%s", sum.unrouted, sum.confirmed, hint))
 	}
 	_, err = fmt.Fprintf(std.Out, "confirmed %d%s\n", sum.confirmed, note)
 	return err
 }
 
-var errNothingCancelled = errors.New("no delayed message has this exchange, routing key and ID")
+var errNothingCancelled = errors.New("no delayed message has this exchange, routing key and ID; --allow-unroutable accepts that")
 
 func (p *publish) cancels() bool {
 	_, found := p.Header[client.DelayCancelHeader]
@@ -105,14 +100,14 @@ func (p *publish) sendAll(ctx context.Context, conn *client.Connection, m client
 	return sum.wait(ctx, p, 0)
 }
 
-// routingHint returns what to append to the report of an unroutable message, or "".
+// routingHint returns the remedy for an unroutable message.
 func (p *publish) routingHint(ctx context.Context, conn *client.Connection) string {
 	ctx, cancel := context.WithTimeout(ctx, p.Timeout)
 	defer cancel()
 	if routesByHeaders(ctx, conn, p.Exchange) {
-		return "; " + ignoresKeys
+		return ignoresKeys
 	}
-	return ""
+	return "check the key, or pass --allow-unroutable"
 }
 
 func (p *publish) send(ctx context.Context, ch *client.Channel, m client.Message, sum *confirms) error {
@@ -149,9 +144,23 @@ type confirms struct {
 	confirmed, unrouted int
 }
 
-// wait blocks until at most limit publishes are in flight.
+// hasResult reports whether the oldest publish has been confirmed or has failed.
+func (c *confirms) hasResult() bool {
+	if len(c.waiting) == 0 {
+		return false
+	}
+	select {
+	case <-c.waiting[0].Done():
+		return true
+	default:
+		return false
+	}
+}
+
+// wait blocks until at most limit publishes are in flight. It also takes the results that have
+// arrived, so that a failure ends the command before it has read much more of a slow input.
 func (c *confirms) wait(ctx context.Context, p *publish, limit int) error {
-	for len(c.waiting) > limit {
+	for len(c.waiting) > limit || c.hasResult() {
 		waiting, cancel := context.WithTimeout(ctx, p.Timeout)
 		got, err := c.waiting[0].Wait(waiting)
 		cancel()
@@ -171,7 +180,7 @@ func (c *confirms) wait(ctx context.Context, p *publish, limit int) error {
 }
 
 func (p *publish) message() (client.Message, error) {
-	m := client.Message{Transient: p.Transient, Mandatory: p.Mandatory}
+	m := client.Message{Transient: p.Transient, Mandatory: !p.AllowUnroutable, AllowUnroutable: p.AllowUnroutable}
 	if p.Count < 1 {
 		return m, usageErrorf("--count %d: must be at least 1", p.Count)
 	}

@@ -97,7 +97,6 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 			step{"declare exchange e --argument alternate-exchange=nosuch", 0, "declared", "does not exist"},
 			step{"bind amq.headers a --argument x-macth=any", 0, "bound", "write x-match"},
 			step{"set policy dlx ^z dead-letter-exchange=nosuch", 0, "set", "does not exist"},
-			step{"publish '' biling --body 1", 0, "1 not routed", "--mandatory"},
 			step{"peek a --truncate 5", 0, "", "--truncate"},
 			step{"move a --to b --limit 0", 0, "moved 0", "--limit 0"},
 			step{"definitions import " + file, 0, "except for 1 skipped", ""},

@@ -42,7 +42,7 @@ func TestTableOfTopicPatterns(t *testing.T) {
 		pattern := cells[1]
 		check := func(keys string, want bool) {
 			for key := range strings.SplitSeq(keys, "`, `") {
-				output := s.mustRun(fmt.Sprintf("warren publish amq.topic '%s' --body x", key))
+				output := s.mustRun(fmt.Sprintf("warren publish amq.topic '%s' --body x --allow-unroutable", key))
 				if got := !strings.Contains(output, "not routed"); got != want {
 					t.Errorf("pattern %s matches %s: got %v, want %v", pattern, key, got, want)
 				}
