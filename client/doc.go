@@ -9,7 +9,7 @@
 //	defer conn.Close(ctx)
 //	ch, err := conn.Channel(ctx)
 //	...
-//	_, err = ch.DeclareQueue(ctx, client.Queue{Name: "invoices", Durable: true})
+//	_, err = ch.DeclareQueue(ctx, client.Queue{Name: "invoices"})
 //	...
 //	_, err = ch.Publish(ctx, "", "invoices", client.Message{Body: body})
 //

@@ -26,7 +26,7 @@ func ExampleChannel_Handle() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "invoices", Durable: true}); err != nil {
+	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "invoices"}); err != nil {
 		log.Fatal(err)
 	}
 	if _, err := ch.Publish(ctx, "", "invoices", client.Message{Body: []byte("invoice 42")}); err != nil {

@@ -28,7 +28,7 @@ func ExampleChannel_Request() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "upper", Durable: true}); err != nil {
+	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "upper"}); err != nil {
 		log.Fatal(err)
 	}
 

@@ -25,7 +25,7 @@ func ExampleStreamOptions() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	stream := client.Queue{Name: "orders", Durable: true, Arguments: map[string]any{"x-queue-type": "stream", "x-max-age": "7D"}}
+	stream := client.Queue{Name: "orders", Arguments: map[string]any{"x-queue-type": "stream", "x-max-age": "7D"}}
 	if _, err := ch.DeclareQueue(ctx, stream); err != nil {
 		log.Fatal(err)
 	}

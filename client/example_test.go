@@ -25,14 +25,14 @@ func ExampleDial() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "invoices", Durable: true}); err != nil {
+	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "invoices"}); err != nil {
 		log.Fatal(err)
 	}
 
-	confirmation, err := ch.Publish(ctx, "", "invoices", client.Message{Body: []byte(`{"id":42}`), Mandatory: true})
+	confirmation, err := ch.Publish(ctx, "", "invoices", client.Message{Body: []byte(`{"id":42}`)})
 	fmt.Println("queues reached:", confirmation.Routed, err)
 
-	_, err = ch.Publish(ctx, "", "nobody", client.Message{Mandatory: true})
+	_, err = ch.Publish(ctx, "", "nobody", client.Message{})
 	fmt.Println("returned:", errors.Is(err, client.ErrReturned))
 	// Output:
 	// queues reached: 1 <nil>
@@ -53,7 +53,7 @@ func ExampleChannel_PublishAsync() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "events", Durable: true}); err != nil {
+	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "events"}); err != nil {
 		log.Fatal(err)
 	}
 
@@ -88,7 +88,7 @@ func ExampleConsumer_All() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "invoices", Durable: true}); err != nil {
+	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "invoices"}); err != nil {
 		log.Fatal(err)
 	}
 	for _, body := range []string{"first", "second"} {

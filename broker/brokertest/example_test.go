@@ -26,7 +26,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "greetings", Durable: true}); err != nil {
+	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "greetings"}); err != nil {
 		log.Fatal(err)
 	}
 	if _, err := ch.Publish(ctx, "", "greetings", client.Message{Body: []byte("hello")}); err != nil {
@@ -57,7 +57,7 @@ func ExampleCluster() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "jobs", Durable: true}); err != nil {
+	if _, err := ch.DeclareQueue(ctx, client.Queue{Name: "jobs"}); err != nil {
 		log.Fatal(err)
 	}
 	if _, err := ch.Publish(ctx, "", "jobs", client.Message{Body: []byte("replicated")}); err != nil {
@@ -71,7 +71,7 @@ func ExampleCluster() {
 	if err := leader.Stop(); err != nil {
 		log.Fatal(err)
 	}
-	queue, err := ch.DeclareQueue(ctx, client.Queue{Name: "jobs", Durable: true}) // on the new leader
+	queue, err := ch.DeclareQueue(ctx, client.Queue{Name: "jobs"}) // on the new leader
 	if err != nil {
 		log.Fatal(err)
 	}

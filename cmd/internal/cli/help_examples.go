@@ -6,7 +6,7 @@ var examples = map[string]string{
 	"": `warren serve
 
 # In another terminal:
-warren declare queue orders --durable
+warren declare queue orders
 warren publish '' orders --body hello
 warren get orders`,
 
@@ -38,7 +38,7 @@ warren serve --config warren.toml`,
 	"tls rotate drop":         `warren tls rotate drop --dir warren-tls`,
 
 	"publish": `# To the queue orders.
-warren publish '' orders --body hello --mandatory
+warren publish '' orders --body hello
 
 # To the exchange shop, with a routing key and a header.
 warren publish shop order.paid --body '{"id":42}' --header customer=7
@@ -88,8 +88,8 @@ warren pause --matching '^test-' --yes`,
 	"list permissions":       `warren list permissions`,
 	"list topic-permissions": `warren list topic-permissions`,
 
-	"declare exchange": `warren declare exchange shop --type topic --durable`,
-	"declare queue":    `warren declare queue orders --durable`,
+	"declare exchange": `warren declare exchange shop --type topic`,
+	"declare queue":    `warren declare queue orders`,
 	"declare stream":   `warren declare stream events --max-age 7D`,
 	"declare vhost":    `warren declare vhost staging`,
 

@@ -171,7 +171,7 @@ func (d *demo) killLeaders(ctx context.Context) error {
 func (d *demo) keep(ctx context.Context) error {
 	servers := strings.Join(d.nodes.Servers(), ",")
 	d.logf("the cluster keeps running until Ctrl-C; try\n\n  export WARREN_SERVERS=%s\n  %s cluster "+
-		"status\n  %s declare queue q --durable\n  %s publish '' q --body hello\n  %s consume q "+
+		"status\n  %s declare queue q\n  %s publish '' q --body hello\n  %s consume q "+
 		"--count 1\n",
 		servers, d.Executable, d.Executable, d.Executable, d.Executable)
 	<-ctx.Done()

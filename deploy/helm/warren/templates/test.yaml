@@ -24,10 +24,10 @@ spec:
   initContainers:
     - name: declare
       {{- toYaml $container | nindent 6 }}
-      args: [declare, queue, warren-helm-test, --durable, --argument=x-expires=300000, --timeout=1m]
+      args: [declare, queue, warren-helm-test, --argument=x-expires=300000, --timeout=1m]
   containers:
     - name: publish
       {{- toYaml $container | nindent 6 }}
-      args: [publish, "", warren-helm-test, --body=test, --mandatory, --timeout=1m]
+      args: [publish, "", warren-helm-test, --body=test, --timeout=1m]
   volumes:
     {{- include "warren.loginVolume" . | nindent 4 }}
