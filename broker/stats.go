@@ -39,6 +39,9 @@ type Stats struct {
 	EventsDropped                         uint64 // events that did not fit in the leader's buffer
 	TraceDropped                          uint64 // steps and messages that traces and spans omitted because of a limit
 	ConnectionsOpened, ConnectionsRefused uint64
+	// PublishesDropped counts the publishes without confirms that were still waiting when their channel
+	// or connection closed.
+	PublishesDropped uint64
 	// StreamMissed counts the messages that retention removed before a stream's consumer read them,
 	// once for each consumer.
 	StreamMissed uint64
@@ -89,6 +92,7 @@ type counters struct {
 	eventsDropped, streamMissed, traceDropped      atomic.Uint64
 	deliveries, redeliveries, acks, nacks          atomic.Uint64
 	refused, connectionsOpened, connectionsRefused atomic.Uint64
+	publishesDropped                               atomic.Uint64
 	apply                                          latency.Histogram
 	log                                            proposer.Stats
 	totals                                         census.Totals
@@ -121,11 +125,11 @@ func (b *Broker) Stats() Stats {
 		Entries: c.log.Entries.Load(), Commands: c.log.Commands.Load(),
 		EntryBytes: c.log.EntryBytes.Load(), Refused: c.refused.Load(),
 		ConnectionsOpened: c.connectionsOpened.Load(), ConnectionsRefused: c.connectionsRefused.Load(),
-		RepliesDropped: c.repliesDropped.Load(),
-		EventsDropped:  c.eventsDropped.Load(),
-		TraceDropped:   c.traceDropped.Load(),
-		StreamMissed:   c.streamMissed.Load(),
-		Commit:         snapshot(&c.log.Commit), Wait: snapshot(&c.log.Wait), Apply: snapshot(&c.apply),
+		RepliesDropped: c.repliesDropped.Load(), PublishesDropped: c.publishesDropped.Load(),
+		EventsDropped: c.eventsDropped.Load(),
+		TraceDropped:  c.traceDropped.Load(),
+		StreamMissed:  c.streamMissed.Load(),
+		Commit:        snapshot(&c.log.Commit), Wait: snapshot(&c.log.Wait), Apply: snapshot(&c.apply),
 	}
 	s.Blocked, s.ClockOffset = b.flow.Blocked(), b.wallClocks.Offset()
 	s.PublishWaitSeconds = c.waits.Seconds()
@@ -165,6 +169,9 @@ func (b *Broker) ObserveApply(took time.Duration) { b.stats.apply.Observe(took) 
 
 // Refused counts a request that was answered with an error.
 func (b *Broker) Refused() { b.stats.refused.Add(1) }
+
+// DroppedPublish counts a publish in Stats.PublishesDropped.
+func (b *Broker) DroppedPublish() { b.stats.publishesDropped.Add(1) }
 
 // Returned counts a message that was returned as unroutable.
 func (b *Broker) Returned() { b.stats.returned.Add(1) }

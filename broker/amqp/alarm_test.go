@@ -201,12 +201,47 @@ func TestBlockedClientCanSettleAndClose(t *testing.T) {
 		held = ch.ExpectBodies("b")[0]
 		ch.Send(&amqp091.BasicReject{DeliveryTag: held.Tag})
 		ch.ExpectBodies("c")
-		c.Close()
+		c.Send(0, &amqp091.ConnectionClose{ReplyCode: 200})
+		c.ExpectClose(amqp091.ResourceError, 0, "")
 		_, watcher := node.dial(t, nil)
 		watcher.ExpectDepth(stored, 1)
 		node.setAlarm(t, false)
 		watcher.ExpectDepth(q, 0)
 	})
+}
+
+func TestCloseReportsPublishesThatItDrops(t *testing.T) {
+	closeChannel := func(ch *amqptest.Channel) { ch.Send(&amqp091.ChannelClose{ReplyCode: 200}) }
+	closeConnection := func(ch *amqptest.Channel) { ch.Conn.Send(0, &amqp091.ConnectionClose{ReplyCode: 200}) }
+	for name, end := range map[string]func(*amqptest.Channel){
+		"channel":    closeChannel,
+		"connection": closeConnection,
+		"both":       func(ch *amqptest.Channel) { closeChannel(ch); closeConnection(ch) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withNode(t, func(t *testing.T) {
+				node := startAlarmNode(t)
+				c, ch := node.dial(t, nil)
+				q := ch.Queue("q")
+				node.setAlarm(t, true)
+				for range 3 {
+					ch.Put("", q, "lost")
+				}
+				ch.PutMandatory("", q, "lost")
+				ch.Put("", q, strings.Repeat("x", 1100_000))
+				expectBlocked(c)
+				end(ch)
+				c.ReceiveClose(amqp091.ResourceError, 0,
+					"5 messages without confirms were dropped, because publishing was blocked at the close")
+				if e := c.Waiting(1); e != nil {
+					t.Errorf("got %s on the channel", amqptest.Describe(e.Method))
+				}
+				node.setAlarm(t, false)
+				_, watcher := node.dial(t, nil)
+				watcher.ExpectDepth(q, 0)
+			})
+		})
+	}
 }
 
 // Requests queued behind a blocked publish still run when their channel or connection closes.
@@ -232,6 +267,7 @@ func TestCloseRunsRequestsBehindBlockedPublish(t *testing.T) {
 			}
 			deleted := other.Queue("deleted")
 			ch.Consume(q, "t")
+			ch.Confirm()
 			ch.Put("", q, "lost")
 			if i == 0 {
 				expectBlocked(c)

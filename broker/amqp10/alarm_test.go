@@ -91,3 +91,21 @@ func TestLostClientIsNoticedDuringAnAlarm(t *testing.T) {
 		c.equal(c.ready("q"), 1)
 	})
 }
+
+func TestClosingReportsDroppedSettledMessages(t *testing.T) {
+	run(t, func(c *cluster, _ *session) {
+		closing, ending, detaching := c.connect().begin().sender("q"), c.connect().begin().sender("q"), c.connect().begin().sender("q")
+		c.setAlarm(true)
+		for _, l := range []*link{closing, ending, detaching} {
+			l.transfer(wire.Transfer{Settled: true}, "m")
+			l.pass(quietTime)
+		}
+		c.equal(closing.close(), wire.ResourceLimitExceeded)
+		ending.write(wire.AppendValueFrame(nil, ending.channel, wire.TypeEnd.Of()))
+		ending.until("end or close", func() bool { return ending.ended+ending.closed != "" })
+		c.equal(ending.closed, wire.ResourceLimitExceeded)
+		c.equal(detaching.detach(), wire.ResourceLimitExceeded)
+		c.equal(detaching.end(), clean) // the detach has reported the message
+		c.equal(detaching.close(), clean)
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/frontend"
 	"github.com/warrenmq/warren/fsm"
+	"github.com/warrenmq/warren/protocol/amqp091"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
 
@@ -18,6 +19,7 @@ var conditions = map[fsm.Code]amqp10.Condition{
 	fsm.NotFound: amqp10.NotFound, fsm.ResourceLocked: amqp10.ResourceLocked,
 	fsm.PreconditionFailed: amqp10.PreconditionFailed, fsm.CommandInvalid: amqp10.InvalidField,
 	fsm.NotAllowed: amqp10.NotAllowed, fsm.NotImplemented: amqp10.NotImplemented, fsm.InternalError: amqp10.InternalError,
+	fsm.Code(amqp091.ResourceError): amqp10.ResourceLimitExceeded,
 }
 
 // errorOf converts any error to the standard's.

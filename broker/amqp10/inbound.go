@@ -148,6 +148,7 @@ func (l *inbound) close() error {
 	delete(l.session.publishers, l.serial)
 	if l.abandoned && l.pending > 0 && l.cause == nil {
 		l.cause = amqp10.Errorf(amqp10.ResourceLimitExceeded, "%d messages were dropped because an alarm blocks publishing", l.pending)
+		l.session.ForgetDropped()
 	}
 	return err
 }

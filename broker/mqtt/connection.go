@@ -154,7 +154,11 @@ func (n *connection) close(cause error) {
 		n.awaitSteps()
 		done := n.takeTurn()
 		n.session.Drain(false)
-		_ = n.session.Close() // the client repeats what was not acknowledged
+		// The client repeats what was not acknowledged, but nothing tells it of messages with QoS 0.
+		if err := n.session.Close(); errors.Is(err, frontend.ErrDropped) {
+			n.server.warning.Warn(n.server.config.Frontend.Logger, "dropped MQTT messages with QoS 0", "peer", n.Peer(),
+				"client", n.client, "reason", broker.AsError(err).Message)
+		}
 		done()
 		n.update(n.out.discard)
 		n.update(n.postponed.stop)

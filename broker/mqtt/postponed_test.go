@@ -100,3 +100,17 @@ func TestRetainedMessagesWaitForAFullVhost(t *testing.T) {
 		s.expect("r/a=a q1 3 retained, r/b=b q1 4 retained")
 	})
 }
+
+func TestDisconnectDuringAnAlarmCountsDroppedMessages(t *testing.T) {
+	eachVersion(t, func(c *cluster) {
+		p := c.connect("p", clean)
+		c.setAlarm(true)
+		p.publish("t", 0, "a b c").publish("t", 1, "repeated").send(mqtt.Packet{Type: mqtt.Disconnect})
+		pass(time.Second)
+		dropped := c.Leader().Broker().Stats().PublishesDropped
+		for _, n := range c.Followers() {
+			dropped += n.Broker().Stats().PublishesDropped
+		}
+		c.equal(dropped, 3)
+	})
+}

@@ -53,6 +53,7 @@ type Channel struct {
 
 	interrupted    atomic.Bool  // see Interrupt
 	txBytes        atomic.Int64 // bytes buffered in open transactions
+	dropped        atomic.Int64 // publishes without confirms whose loss the client has not been told of
 	pendingReturns atomic.Int32 // publishes with Message.Return that await their result
 	uploads        uploads
 	refusedUpload  atomic.Uint64 // the last one that traces were told of

@@ -62,7 +62,8 @@ func (c *Channel) Interrupt(err error) {
 
 // Close closes the channel at the client's request. It calls closed once the earlier requests are
 // applied (rule 10), and not at all if the connection ends first. The channel's number is then
-// free, unless the handler's Failed came first.
+// free, unless the handler's Failed came first. If the close drops a publish without a confirm, it ends
+// the connection instead, because clients take a channel error that crosses their close for its answer.
 func (c *Channel) Close(closed func()) {
 	if c.closeDone != nil {
 		return
@@ -82,6 +83,9 @@ func (c *Channel) Close(closed func()) {
 		defer close(c.closeDone)
 		switch {
 		case !c.release():
+		case c.dropped.Load() > 0 && !c.hasFailed():
+			c.session.interrupted.Store(true)
+			c.session.conn.interrupt(droppedError(c.dropped.Load()))
 		case c.state.CompareAndSwap(stateDraining, stateClosed):
 			c.Remove()
 			closed()
@@ -159,6 +163,10 @@ func (c *Channel) AbandonBlocked() {
 		return nil
 	})
 }
+
+// ForgetDropped follows AbandonBlocked in a request that tells the client of the dropped publishes, so
+// that a later close does not.
+func (c *Channel) ForgetDropped() { c.dropped.Store(0) }
 
 // closeFailed releases a failed channel and tells its handler, at most once. It must run in order
 // with the channel's requests.

@@ -44,6 +44,14 @@ func markOverBudget(err error) error {
 	return err
 }
 
+// ErrDropped is in the error chain of a close that has dropped publishes without confirms.
+var ErrDropped = errors.New("publishes were dropped")
+
+func droppedError(n int64) error {
+	return fmt.Errorf("%w: %w", ErrDropped, errorf(fsm.Code(amqp091.ResourceError),
+		"%d messages without confirms were dropped, because publishing was blocked at the close", n))
+}
+
 // FullQueue returns the queue that the reason given to an [Explainer] names, if it names one.
 func FullQueue(reason string) (name string, ok bool) {
 	return strings.CutPrefix(reason, link.FullQueuePrefix)

@@ -132,6 +132,7 @@ type singlePublish struct {
 	returnBytes int
 	admitted    bool
 	handled     bool // it was submitted, refused or added to tx
+	refused     bool // submitting it has failed for another reason than a close
 }
 
 // publishSingly publishes one message after the channel's queued requests.
@@ -170,8 +171,15 @@ func (c *Channel) publishSingly(m *Message) error {
 
 // finish follows run, also if that is skipped.
 func (p *singlePublish) finish() {
-	if m := &p.list[0]; !p.handled {
-		p.channel.ReportDropped(m.Exchange, m.RoutingKey, m.Upload)
+	if p.handled {
+		return
+	}
+	c, m := p.channel, &p.list[0]
+	c.ReportDropped(m.Exchange, m.RoutingKey, m.Upload)
+	// A client learns of the others from an error, or from a missing confirm or commit.
+	if !p.refused && p.tx == nil && !needsConfirm(m.Token) {
+		c.dropped.Add(1)
+		c.session.conn.options.Broker.DroppedPublish()
 	}
 }
 
@@ -203,7 +211,7 @@ func (p *singlePublish) run() error {
 		err = c.backend.Publish(c.publishing, p.list[:], done)
 	}
 	if err != nil {
-		p.handled = false
+		p.handled, p.refused = false, !errors.Is(err, context.Canceled)
 		c.abandonUpload(m.Upload)
 	} else if m.Upload != 0 {
 		c.uploads.remove(m.Upload)

@@ -129,7 +129,8 @@ func (s *Session) Interrupted() bool { return s.interrupted.Load() }
 
 // Close follows Drain. It cancels the session's consumers, requeues its unacknowledged deliveries
 // and deletes its exclusive queues, and waits until that is applied (rule 10). It fails if the
-// session ends first; a leader then cleans up on its own.
+// session ends first; a leader then cleans up on its own. It fails with [ErrDropped] if the close has
+// dropped publishes without confirms.
 func (s *Session) Close() error {
 	s.closed = true
 	if s.conn.stopping.Load() {
@@ -141,6 +142,13 @@ func (s *Session) Close() error {
 	defer cancel()
 	if s.backend.Settled(ctx) != nil {
 		return s.endError()
+	}
+	var dropped int64
+	for _, c := range s.Channels() {
+		dropped += c.dropped.Load()
+	}
+	if dropped > 0 {
+		return droppedError(dropped)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package stomp
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"runtime"
 	"sync"
@@ -199,6 +200,9 @@ func (n *connection) close(cause error, receipt frame.Header) {
 		closeErr = n.session.Close()
 		done()
 		channelErr = n.channel.TakeFailure()
+	}
+	if errors.Is(closeErr, frontend.ErrDropped) { // each such message still has its answer
+		closeErr = nil
 	}
 	r := cmp.Or(refusalOf(n.Failure()), refusalOf(channelErr), refusalOf(attribute(cause, receipt)), refusalOf(closeErr))
 	if r == nil && !n.answers.isEmpty() {

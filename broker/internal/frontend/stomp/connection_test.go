@@ -207,6 +207,7 @@ func TestAlarm(t *testing.T) {
 		worker.send("SEND >/topic/t receipt:r", ack(m[0])).expect("2")
 		patient.send("SEND >q|kept", "DISCONNECT receipt:bye").expect("")
 		hasty.send("SEND >q|dropped", "BEGIN transaction:t receipt:r", "DISCONNECT").expect("ERROR Frames not applied, closed")
+		c.connect().send("SEND >q|dropped", "DISCONNECT").expect("ERROR Frames not applied, closed")
 		pass(time.Minute)
 		c.memory.Store(0)
 		pass(3 * time.Second)
