@@ -137,7 +137,7 @@ func exportSettings(v *fsm.VhostDefinitions) *vhostSettings {
 	s := v.Settings
 	m := vhostMetadata{Description: s.Description, Tags: append([]string{}, s.Tags...),
 		DefaultQueueType: s.DefaultQueueType, Protected: s.Protected}
-	row := &vhostSettings{vhostMetadata: m, Metadata: m, Tracing: s.Tracing}
+	row := &vhostSettings{vhostMetadata: m, Metadata: m, Tracing: s.Tracing, DelayHeader: delayAnyExchange}
 	if s.DelayByExchange {
 		row.DelayHeader = delayByExchange
 	}

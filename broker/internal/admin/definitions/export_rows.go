@@ -53,7 +53,7 @@ type vhostSettings struct {
 	vhostMetadata
 	Metadata    vhostMetadata    `json:"metadata"`
 	Tracing     bool             `json:"tracing,omitempty"`
-	DelayHeader string           `json:"delay_header,omitempty"`
+	DelayHeader string           `json:"delay_header"`
 	TrashTime   *uint64          `json:"trash_ms,omitempty"`
 	OwnLimits   map[string]int64 `json:"warren_limits,omitempty"`
 }

@@ -53,6 +53,9 @@ func (p *planner) planVhostSettings(e *entry) {
 	v, _ := p.draft.Vhost(e.name)
 	current := p.draft.VhostSettings(v.Number)
 	s, metadata := current, e.child("metadata")
+	if p.ownExport && e.outcome == created { // releases up to 0.6 leave out any-exchange
+		s.DelayByExchange = false
+	}
 	for _, o := range []*object{&metadata, &e.object} {
 		s.Description, s.Tags = o.text("description", s.Description), o.tags("tags", s.Tags)
 		s.Tracing, s.Protected = o.flag("tracing", s.Tracing), o.flag("protected_from_deletion", s.Protected)

@@ -86,6 +86,23 @@ func TestExportRestoresAnotherCluster(t *testing.T) {
 	})
 }
 
+func TestExportReproducesTheDelayHeader(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		const setting = `"delay_header":"any-exchange"`
+		w.load(`{"vhosts":[{"name":"v",` + setting + `}]}`)
+		exported := w.export()
+		w.root.Must("PUT", "/api/vhosts/v", `{"delay_header":"delayed-exchanges"}`)
+		w.load(exported)
+		w.root.Expect("GET", "/api/vhosts/v", "", 200, setting)
+
+		// Releases up to 0.6 leave out any-exchange, which is not the default with this parameter.
+		other := start(t, func(*server.Config) {})
+		other.load(`{"product_name":"Warren","vhosts":[{"name":"old"}],
+			"global_parameters":[{"name":"warren_rabbitmq_defaults","value":true}]}`)
+		other.root.Expect("GET", "/api/vhosts/old", "", 200, setting)
+	})
+}
+
 func TestInvalidFileChangesNothingAndListsAllProblems(t *testing.T) {
 	const file = `{"users": [{"name": "fine", "password": "s3cret"},
   {"name": "both", "password": "s3cret", "password_hash": "s3cret"},
