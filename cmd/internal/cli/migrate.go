@@ -95,19 +95,21 @@ func unlessInterrupted(ctx context.Context, err error) error {
 	return err
 }
 
-// incomplete returns an error if messages that should have moved are left at the source or missing.
+// incomplete returns an error if messages, cursors or definitions are left at the source or missing.
 func incomplete(r *migrate.Result) error {
 	switch {
 	case r == nil || r.Complete:
 		return nil
 	case r.Missing > 0:
 		return fmt.Errorf("%d messages are missing in Warren, and %d are left at the source", r.Missing, r.Left)
-	case r.Left == 0:
-		return errors.New("some queues of the source could not be counted")
-	case r.Interrupted:
+	case r.Left > 0 && r.Interrupted:
 		return fmt.Errorf("interrupted with %d messages left at the source; run the command again to move them", r.Left)
+	case r.Left+r.Excluded > 0:
+		return fmt.Errorf("%d messages are left at the source", r.Left+r.Excluded)
+	case len(r.NotCopied) > 0:
+		return fmt.Errorf("%d objects were not copied, starting with %s", len(r.NotCopied), r.NotCopied[0])
 	}
-	return fmt.Errorf("%d messages are left at the source", r.Left)
+	return errors.New("some queues of the source could not be counted")
 }
 
 func (c *migrateCommand) migrateOptions(command *kong.Context) (o migrate.Options, err error) {

@@ -88,6 +88,8 @@ func (c *migrateCommand) printOutcome(w io.Writer, plan migrate.Plan, result *mi
 		r.Write(append(printable.JSON(encoded), '\n'))
 	case result == nil:
 		r.WriteString("\ndry run: nothing was changed\n")
+	case c.DefinitionsOnly && !result.Complete:
+		r.WriteString("\ncopied a part of the definitions; the messages are still at the source\n")
 	case c.DefinitionsOnly:
 		r.WriteString("\ncopied the definitions; the messages are still at the source\n")
 	default:

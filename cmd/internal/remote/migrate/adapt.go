@@ -11,7 +11,9 @@ import (
 	"github.com/warrenmq/warren/fsm"
 )
 
-const delayedExchanges = "delayed-exchanges" // the value of delay_header that matches RabbitMQ
+// delayHeader returns the delay_header of a vhost that Warren has exported. Releases up to 0.6 leave out
+// any-exchange.
+func delayHeader(vhost object) string { return cmp.Or(vhost.text("delay_header"), "any-exchange") }
 
 // exclude removes the entries that must not be copied. queues are the source's.
 func exclude(d definitions, queues []*queue, withShovels bool, r *remarks) {
@@ -63,21 +65,18 @@ func exclude(d definitions, queues []*queue, withShovels bool, r *remarks) {
 // exchanges on which x-delay acts.
 func adapt(d definitions, from overview, queues []*queue, r *remarks) {
 	for _, v := range d["vhosts"] {
-		if v.text("delay_header") == "any-exchange" {
-			r.differences.add("In the vhosts that are created, x-delay acts only on x-delayed-message "+
-				"exchanges. To keep the source's behaviour, use warren set vhost --delay-header any-exchange.", describe("vhosts", v))
-		}
 		if string(v["tracing"]) == "true" {
 			r.differences.add("The tracing flag has no effect: Warren publishes nothing to amq.rabbitmq.trace. "+
 				"Follow messages with warren trace.", describe("vhosts", v))
 		}
-		v.setText("delay_header", delayedExchanges)
 		if from.isWarren() {
+			v.setText("delay_header", delayHeader(v))
 			if kind := from.DefaultQueueType; defaultQueueType(v) == "" && (kind == "quorum" || kind == "stream") {
 				v.setText("default_queue_type", kind)
 			}
 			continue
 		}
+		v.setText("delay_header", "delayed-exchanges")
 		kind := cmp.Or(defaultQueueType(v), from.DefaultQueueType, "classic")
 		if kind != "classic" && kind != "quorum" && kind != "stream" {
 			r.differences.add("Warren lacks the default queue type "+kind+", and uses classic.", describe("vhosts", v))
@@ -196,23 +195,23 @@ func (m *merge) needs(section string, e object) bool {
 // the case while it is empty. If so, it keeps the settings in current that the operator has chosen.
 func (m *merge) needsVhost(e, current object) bool {
 	kind, wanted := defaultQueueType(current), defaultQueueType(e)
-	delaySet := current.text("delay_header") == delayedExchanges
-	if !m.inUse[e.text("name")] && !delaySet {
+	delay, empty := delayHeader(e), !m.inUse[e.text("name")]
+	if empty {
 		maps.Copy(e, current)
 		delete(e, "metadata")
-		e.setText("delay_header", delayedExchanges)
+		e.setText("delay_header", delay)
 		if kind = cmp.Or(kind, wanted); kind != "" {
 			e.setText("default_queue_type", kind)
 		}
-	} else if !delaySet {
-		m.remarks.differences.add("These vhosts are in use, so x-delay still delays messages on every exchange. "+
-			"For RabbitMQ's behaviour, use warren set vhost --delay-header "+delayedExchanges+".", describe("vhosts", e))
+	} else if delayHeader(current) != delay {
+		m.remarks.differences.add("These vhosts are in use, so x-delay does not act on the same exchanges as at the "+
+			"source. To change that, use warren set vhost --delay-header "+delay+".", describe("vhosts", e))
 	}
 	if kind != wanted {
 		m.remarks.differences.add("These vhosts keep a default queue type that is not the source's, which affects "+
 			"queues that are declared without a type.", describe("vhosts", e))
 	}
-	return !m.inUse[e.text("name")] && !delaySet
+	return empty
 }
 
 // withPlainArguments returns an entry for comparing: without the argument that only states the usual

@@ -10,20 +10,27 @@ import (
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
+	"github.com/warrenmq/warren/fsm"
 )
 
-// Field report 18: x-delay acts only on delaying exchanges in the vhosts that a migration creates.
-func TestDelayHeaderOfVhosts(t *testing.T) {
+func TestVhostsKeepTheirDelayHeader(t *testing.T) {
 	from, to, o := startPair(t)
 	o.DefinitionsOnly = true
-	from.put(`{}`, "vhosts", "new")
-	from.put(`{}`, "vhosts", "used")
+	from.put(`{"value": true}`, "global-parameters", fsm.RabbitMQDefaultsParameter)
+	for vhost, mode := range map[string]string{"/": "delayed-exchanges", "plugin": "delayed-exchanges",
+		"used": "delayed-exchanges", "new": "any-exchange", "empty": "any-exchange"} {
+		from.put(`{"delay_header": "`+mode+`"}`, "vhosts", vhost)
+	}
 	to.put(`{}`, "vhosts", "used")
-	to.put(`{"durable": true}`, "queues", "used", "q")
+	to.put(`{"type": "fanout", "durable": true}`, "exchanges", "used", "x")
+	to.put(`{"delay_header": "delayed-exchanges"}`, "vhosts", "empty")
 	to.put(`{"description": "ours"}`, "vhosts", "/")
 	plan, _ := migrate(t, o)
-	wantFinding(t, plan.Differences, "still delays", `"used"`)
-	for vhost, want := range map[string]string{"new": delayedExchanges, "/": delayedExchanges, "used": "any-exchange"} {
+	wantFinding(t, plan.Differences, "--delay-header delayed-exchanges", `"used"`)
+	for vhost, want := range map[string]string{"/": "delayed-exchanges", "plugin": "delayed-exchanges",
+		"used": "any-exchange", "new": "any-exchange", "empty": "any-exchange"} {
 		if got := to.get("vhosts", vhost).text("delay_header"); got != want {
 			t.Errorf("vhost %s has delay_header %q, want %q", vhost, got, want)
 		}
@@ -31,12 +38,41 @@ func TestDelayHeaderOfVhosts(t *testing.T) {
 	if got := to.get("vhosts", "/").text("description"); got != "ours" {
 		t.Errorf("the description of / is now %q", got)
 	}
-	ch := to.channel("new")
-	_, err := ch.QueueDeclare("q", true, false, false, false, nil)
-	must(t, err)
-	publish(t, ch, "", "q", 1, amqp.Table{"x-delay": int32(3_600_000)})
-	if _, ok, err := ch.Get("q", true); !ok {
-		t.Errorf("the message was delayed: %v", err)
+}
+
+func (n *node) hasRabbitMQDefaults() bool {
+	return string(n.get("global-parameters", fsm.RabbitMQDefaultsParameter)["value"]) == "true"
+}
+
+func TestOnlyAnEmptyClusterGetsTheDefaultsOfTheSource(t *testing.T) {
+	from, to, o := startPair(t)
+	o.DefinitionsOnly, o.Vhosts = true, []string{"/"}
+	from.put(`{"value": true}`, "global-parameters", fsm.RabbitMQDefaultsParameter)
+	to.fill("ours", 0, nil)
+	plan, result := migrate(t, o)
+	wantFinding(t, plan.Differences, "keeps its own defaults", fsm.RabbitMQDefaultsParameter)
+	if to.hasRabbitMQDefaults() || !result.Complete {
+		t.Errorf("a cluster with a queue has changed its defaults, or the result is incomplete: %+v", result)
+	}
+	must(t, to.api.Do(t.Context(), http.MethodDelete, adminapi.Path("queues", "/", "ours"), nil, nil))
+	migrate(t, o)
+	if !to.hasRabbitMQDefaults() {
+		t.Error("an empty cluster has kept its defaults")
+	}
+}
+
+func TestWhatTheExportOmitsIsReported(t *testing.T) {
+	from, _, o := startPair(t)
+	o.DefinitionsOnly = true
+	arguments := amqp.Table{}
+	for i := range 300 {
+		arguments[fmt.Sprint(i)] = true
+	}
+	from.fill("many", 0, arguments)
+	plan, result := migrate(t, o)
+	wantFinding(t, plan.Skipped, "export omits", `"many"`)
+	if result.Complete {
+		t.Errorf("got %+v", result)
 	}
 }
 
@@ -126,7 +162,16 @@ func TestDefinitionsOfRabbitMQ(t *testing.T) {
 	defer rabbit.Close()
 	o.From, _ = ParseManagementURL(rabbit.URL)
 	o.DefinitionsOnly = true
-	plan, _ := migrate(t, o)
+	plan, result := migrate(t, o)
+	if result.Complete {
+		t.Error("the result is complete, although a queue was refused")
+	}
+	if !to.hasRabbitMQDefaults() {
+		t.Error("the cluster lacks RabbitMQ's defaults")
+	}
+	if got := to.get("vhosts", "v").text("delay_header"); got != "delayed-exchanges" {
+		t.Errorf("the vhost has delay_header %q, want delayed-exchanges", got)
+	}
 	for text, object := range map[string]string{"amq.": "amq.gen-1",
 		"MQTT sessions": "aqos1", "federation": "x -> y", "lacks these plugins": "rabbitmq_sharding",
 		"Transient STOMP": "stomp-subscription-random",

@@ -17,8 +17,7 @@ var servedPlugins = []string{"management", "management_agent", "web_dispatch", "
 var configuredPlugins = []string{"prometheus", "auth_backend_oauth2", "auth_backend_ldap", "auth_backend_http",
 	"auth_backend_cache", "auth_mechanism_ssl", "peer_discovery", "web_amqp"}
 
-const mqttDifference = "Warren serves MQTT with --mqtt-addr or --mqtts-addr, but sessions and retained messages are not migrated. " +
-	"If topics have dots, set --mqtt-dots separator, so that they match the same bindings."
+const mqttDifference = "Warren serves MQTT with --mqtt-addr or --mqtts-addr, but sessions and retained messages are not migrated."
 
 const stompDifference = "Warren serves STOMP, also over WebSocket, with --stomp-addr or --stomps-addr. " +
 	"List the origins of web pages in --websocket-origins."

@@ -41,7 +41,7 @@ func (c *copier) withholdUpstreams(d definitions, r *remarks) {
 			r.skipped.add(upstreamsWithheld, name)
 			return true
 		case c.from.Cluster == c.to.Cluster:
-			r.skipped.add(upstreamsShareName, name)
+			c.withhold(r, upstreamsShareName, name)
 			return true
 		case isUpstream:
 			r.differences.add(upstreamsRemain, name)

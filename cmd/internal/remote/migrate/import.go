@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // maxImportAttempts bounds how often an import is repeated without the entries that Warren refused.
@@ -24,7 +26,7 @@ type copier struct {
 	seen    map[entryID]object // the source's entries that need no further import
 	sent    map[entryID]bool   // entries of imports with an unknown outcome since the last successful one
 	refused map[queueID]string // why Warren did not import a queue
-	skipped map[string]bool    // labels of the entries that Warren did not import
+	skipped map[string]bool    // labels of the entries that should have been imported, and were not
 
 	upstreams []string // labels of the source's federation upstreams, as of the last plan
 }
@@ -42,6 +44,9 @@ func (c *copier) plan(ctx context.Context, d definitions, queues []*queue, r *re
 	ch := change{entries: d, considers: d.index()}
 	exclude(d, queues, c.withShovels, r)
 	c.withholdUpstreams(d, r)
+	for _, n := range c.from.omitted {
+		c.withhold(r, "The source's export omits it: "+n.Reason, label(sections[n.Section].kind, n.Vhost, n.Name))
+	}
 	for section := range d {
 		d.remove(section, func(e object) bool { return c.seen[identify(section, e)] != nil })
 	}
@@ -52,7 +57,32 @@ func (c *copier) plan(ctx context.Context, d definitions, queues []*queue, r *re
 	}
 	ch.unchanged = newMerge(warren, c.to.user, c.overwrite, r).reduce(d)
 	c.withholdSent(d, warren, r)
-	return ch, nil
+	return ch, c.withholdDefaults(ctx, d, r)
+}
+
+// withhold reports an entry that should have been imported.
+func (c *copier) withhold(r *remarks, reason, entry string) {
+	r.skipped.add(reason, entry)
+	c.skipped[entry] = true
+}
+
+// withholdDefaults removes the parameter for RabbitMQ's defaults if Warren has queues, whose bindings
+// depend on the defaults that it has.
+func (c *copier) withholdDefaults(ctx context.Context, d definitions, r *remarks) error {
+	if !slices.ContainsFunc(d["global_parameters"], isDefaultsParameter) {
+		return nil
+	}
+	queues, err := c.to.queues(ctx)
+	if err != nil {
+		return inWarren(err)
+	}
+	if len(queues) > 0 {
+		d.remove("global_parameters", isDefaultsParameter)
+		r.differences.add("Warren already has queues, so it keeps its own defaults. If MQTT topics have dots, give its "+
+			"nodes the source's --mqtt-dots, which is separator for RabbitMQ.",
+			label("global parameter", "", fsm.RabbitMQDefaultsParameter))
+	}
+	return nil
 }
 
 // withholdSent removes the entries that an interrupted import may have created and the operator may
@@ -68,7 +98,7 @@ func (c *copier) withholdSent(d, warren definitions, r *remarks) {
 			if !c.sent[id] || section == "topic_permissions" && existing[id] == nil { // a new one only restricts
 				return false
 			}
-			r.skipped.add("The outcome of their import is unknown, and Warren now lacks them or has another version. "+
+			c.withhold(r, "The outcome of their import is unknown, and Warren now lacks them or has another version. "+
 				"Run the command again to copy them.", describe(section, e))
 			return true
 		})

@@ -355,13 +355,24 @@ func (m *Migration) Run(ctx context.Context, observer Observer) (*Result, error)
 		return nil, err
 	}
 	notices.report(&r)
-	if m.options.DefinitionsOnly {
-		return &Result{Definitions: counts, Queues: []QueueResult{}, Complete: true}, nil
+	result := &Result{Queues: []QueueResult{}, Complete: true}
+	if !m.options.DefinitionsOnly {
+		result, err = m.transfer(ctx, notices, observer)
 	}
+	result.Definitions = counts
+	result.NotCopied = append(slices.Sorted(maps.Keys(m.copier.skipped)), result.NotCopied...)
+	result.Complete = result.Complete && len(result.NotCopied) == 0
+	return result, err
+}
+
+func (m *Migration) transfer(ctx context.Context, notices *notifier, observer Observer) (*Result, error) {
 	t := &transfer{options: m.options, from: m.from, to: m.to, copier: m.copier, counter: m.route.counter,
 		shovels: &shovels{api: m.to.api, from: m.route.shovels, window: m.options.Window, cursor: m.streams.cursor},
 		streams: m.streams, notices: notices, observer: observer, started: m.prepared, tasks: map[queueID]*task{}}
 	result, err := t.run(ctx)
-	result.Definitions = counts
+	if err == nil && m.from.isWarren() {
+		err = t.copyCursors(context.WithoutCancel(ctx), result)
+		result.Complete = result.Complete && err == nil
+	}
 	return result, err
 }

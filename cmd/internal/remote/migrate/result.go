@@ -20,7 +20,10 @@ type Result struct {
 	Missing     int64         `json:"missing"`  // see QueueResult
 	Warnings    []Finding     `json:"warnings,omitempty"`
 	Interrupted bool          `json:"interrupted"`
-	// Complete is true if both sides were counted and nothing that should have moved is left or missing.
+	// NotCopied names the definitions and cursors that should have been copied, and were not.
+	NotCopied []string `json:"not_copied,omitempty"`
+	// Complete is true if both sides were counted, no message is left, excluded or missing, and
+	// NotCopied is empty.
 	Complete bool `json:"complete"`
 }
 
@@ -79,7 +82,7 @@ func (t *transfer) result(counted bool) *Result {
 	t.warnOfFederation(&warnings)
 	for _, q := range t.excluded {
 		if n := q.messages(); n > 0 {
-			r.Excluded += n
+			r.Excluded, r.Complete = r.Excluded+n, false
 			r.Queues = append(r.Queues, QueueResult{Vhost: q.Vhost, Name: q.Name, Before: n, Left: n,
 				Excluded: true, Reason: q.excluded()})
 		}

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
+	"github.com/warrenmq/warren/fsm"
 )
 
 // overview is what a management API says about its broker.
@@ -97,8 +98,15 @@ func (b *broker) clusterID(ctx context.Context) (string, error) {
 // source is the broker to migrate from, restricted to the selected vhosts.
 type source struct {
 	*broker
-	only     []string // the selected vhosts; empty for all
-	policies policies // as of the last export
+	only     []string     // the selected vhosts; empty for all
+	policies policies     // as of the last export
+	omitted  []exportNote // likewise
+}
+
+// exportNote names an object that Warren's export omits or changes.
+type exportNote struct {
+	Section, Vhost, Name, Reason string
+	Omitted                      bool
 }
 
 func (s *source) selects(vhost string) bool {
@@ -127,8 +135,14 @@ func (s *source) resolvePolicies(queues []*queue) {
 
 // export returns the definitions of the selected vhosts. queues is a list that was read before.
 func (s *source) export(ctx context.Context, queues []*queue) (definitions, error) {
-	d, err := s.definitions(ctx)
-	if err == nil && !s.isWarren() {
+	file, err := s.api.Export(ctx, "")
+	if err != nil {
+		return nil, err
+	}
+	d, err := parseDefinitions(file)
+	if err == nil && s.isWarren() {
+		err = s.readOmitted(file)
+	} else if err == nil {
 		err = s.complete(ctx, d, queues)
 	}
 	if err != nil {
@@ -143,10 +157,22 @@ func (s *source) export(ctx context.Context, queues []*queue) (definitions, erro
 	return d, s.restrict(d)
 }
 
+// readOmitted records the objects of the selected vhosts that Warren's export omits.
+func (s *source) readOmitted(file []byte) error {
+	var export struct {
+		Notes []exportNote `json:"warren_notes"`
+	}
+	err := json.Unmarshal(file, &export)
+	s.omitted = slices.DeleteFunc(export.Notes, func(n exportNote) bool { return !n.Omitted || !s.selects(n.Vhost) })
+	return err
+}
+
+func isDefaultsParameter(e object) bool { return e.text("name") == fsm.RabbitMQDefaultsParameter }
+
 var vhostKeys = []string{"name", "description", "tags", "default_queue_type", "protected_from_deletion", "tracing"}
 
 // complete adds what some versions of RabbitMQ leave out of an export: the settings of vhosts, and
-// transient queues and exchanges with their bindings.
+// transient queues and exchanges with their bindings. It also adds the parameter for RabbitMQ's defaults.
 func (s *source) complete(ctx context.Context, d definitions, queues []*queue) error {
 	listed := definitions{}
 	for section, query := range map[string]string{
@@ -170,6 +196,9 @@ func (s *source) complete(ctx context.Context, d definitions, queues []*queue) e
 	for _, q := range queues {
 		listed["queues"] = append(listed["queues"], q.definition())
 	}
+	defaults := objectOf(map[string]string{"name": fsm.RabbitMQDefaultsParameter})
+	defaults["value"] = []byte("true")
+	listed["global_parameters"] = []object{defaults}
 	exported := d.index()
 	for section, entries := range listed {
 		for _, e := range entries {
@@ -209,7 +238,8 @@ func (s *source) restrict(d definitions) error {
 	for section := range d {
 		if section != "vhosts" && section != "users" {
 			d.remove(section, func(e object) bool {
-				return !s.selects(e.text("vhost")) && !(section == "global_parameters" && s.needsMapping(e))
+				needed := section == "global_parameters" && (isDefaultsParameter(e) || s.needsMapping(e))
+				return !needed && !s.selects(e.text("vhost"))
 			})
 		}
 	}

@@ -175,7 +175,8 @@ func (c copyState) overtaken() bool { return c.copied > 0 && c.first > c.copied 
 func (r *remarks) noteStream(q *queue, d depth) {
 	note := func(text string) { r.differences.add(text, q.String()) }
 	note("Streams are copied with their offsets, and stay unchanged at the source. Arrival times start again, " +
-		"which affects x-max-age and consumers that start at a time. Consumers' stored positions are not copied.")
+		"which affects x-max-age and consumers that start at a time. " +
+		"Warren's cursors are copied when the command ends, but the offsets of the stream protocol are not.")
 	if d.hidesBatches {
 		note(batchesHidden)
 		note(sequencesNotCopied)

@@ -171,3 +171,40 @@ func TestStreamsThatCannotBeCopied(t *testing.T) {
 		t.Error("the migration counts as complete")
 	}
 }
+
+func TestCursorsFollowTheirStream(t *testing.T) {
+	from, to, o := startStreamPair(t)
+	from.fill("log", 10, streamType)
+	offsets := map[string]string{"start": "0", "a/b": "4", "end": "10"}
+	for name, offset := range offsets {
+		from.put(`{"offset": `+offset+`}`, "queues", "/", "log", "cursors", name)
+	}
+	check := func() {
+		t.Helper()
+		for name, want := range offsets {
+			if got := string(to.get("queues", "/", "log", "cursors", name)["offset"]); got != want {
+				t.Errorf("cursor %s has the offset %q, want %s", name, got, want)
+			}
+		}
+	}
+	wantCopied(t, o, 10)
+	check()
+
+	offsets["a/b"] = "7"
+	to.put(`{"offset": 7}`, "queues", "/", "log", "cursors", "a/b")
+	_, result := wantCopied(t, o, 0)
+	check()
+	wantFinding(t, result.Warnings, "keep their offsets", `"a/b"`)
+}
+
+func TestCursorBeyondTheCopyIsLeft(t *testing.T) {
+	from, to, o := startStreamPair(t)
+	from.fill("log", 10, streamType)
+	from.put(`{"offset": 4}`, "queues", "/", "log", "cursors", "billing")
+	to.fill("log", 0, amqp.Table{"x-queue-type": "stream", "x-max-length-bytes": 100}) // prevents the copy
+	_, result := migrate(t, o)
+	wantFinding(t, result.Warnings, "not copied", `"billing"`)
+	if cursor := to.get("queues", "/", "log", "cursors", "billing"); cursor != nil || result.Complete {
+		t.Errorf("got the cursor %s and the result %+v", cursor, result)
+	}
+}

@@ -323,3 +323,17 @@ func TestRefusedPasswordIsNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestMessagesOfExcludedQueuesMakeTheResultIncomplete(t *testing.T) {
+	from, _, o := startPair(t)
+	ch := from.channel("/")
+	q, err := ch.QueueDeclare("", true, false, false, false, nil)
+	must(t, err)
+	if _, result := migrate(t, o); !result.Complete {
+		t.Errorf("with an empty queue, got %+v", result)
+	}
+	publish(t, ch, "", q.Name, 40, nil)
+	if _, result := migrate(t, o); result.Complete || result.Excluded != 40 {
+		t.Errorf("got %+v", result)
+	}
+}

@@ -221,7 +221,10 @@ func testSpecialQueues(t *testing.T, rabbit *broker) {
 	must(t, holder.Close())
 	_, err = w.channel(t, "guest", "guest", "special").Consume("expiring", "", false, false, false, false, nil)
 	must(t, err)
-	wantText(t, w.run(t, 0, args...), "moved 4 messages")
+	wantText(t, w.run(t, 1, args...), "moved 4 messages", "3 messages are left at the source")
+	_, err = ch.QueueDelete("exclusive", false, false, false)
+	must(t, err)
+	w.run(t, 0, args...)
 	_, err = ch.QueueDeclarePassive("auto-delete", false, false, false, false, nil)
 	must(t, err)
 	var vhost map[string]any
