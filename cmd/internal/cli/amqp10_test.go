@@ -46,7 +46,7 @@ func TestOnlyATerminalGetsADecodedAMQP10Body(t *testing.T) {
 		var out strings.Builder
 		p := messagePrinter{w: bufio.NewWriter(&out), terminal: terminal}
 		err := p.print(&client.Delivery{Message: client.Message{Type: "amqp-1.0", Body: []byte(body)}})
-		if err != nil || p.flush() != nil || out.String() != want+"\n" {
+		if err != nil || p.flush(t.Context()) != nil || out.String() != want+"\n" {
 			t.Errorf("terminal %v: got %q, %v; want %q", terminal, out.String(), err, want)
 		}
 	}

@@ -55,7 +55,7 @@ func TestRestoreFromAnArchive(t *testing.T) {
 	failsWith(t, "not empty", restore()...)
 	failsWith(t, "must name a new queue", restore("--queue", "orders", "--into", "orders")...)
 	succeedsWith(t, "messages 3", restore("--queue", "orders", "--into", "new", "--until", beforeFixturePurge)...)
-	if got := warren(t, "", on("consume", "new", "--count", "3")...) + warren(t, "", on("get", "orders")...); got != "1\n2\n3\n4\n" {
+	if got := warren(t, "", on("consume", "new", "--count", "3")...) + warren(t, "", on("get", "orders")...); got != "1\n2\n3\n4" {
 		t.Errorf("got %q", got)
 	}
 	succeedsWith(t, "released", on("links", "release")...)
@@ -131,7 +131,7 @@ func TestStandbyDoesNotPromoteOldData(t *testing.T) {
 	if got := <-status; got != 0 {
 		t.Fatalf("the promotion exited with %d", got)
 	}
-	if got := warren(t, "", "get", "orders", "--servers", node.native, "--timeout", "1m"); got != "4\n" {
+	if got := warren(t, "", "get", "orders", "--servers", node.native, "--timeout", "1m"); got != "4" {
 		t.Errorf("got %q, want the newest message", got)
 	}
 }

@@ -123,7 +123,7 @@ func TestLocalClusterRestartsNodesAndKeepsMessages(t *testing.T) {
 			t.Errorf("a page of %s got %s, want %d", origin, response.Status, want)
 		}
 	}
-	if got := warren(t, "", "get", "q", "--servers", r.native, "--timeout", "1m"); got != "kept\n" {
+	if got := warren(t, "", "get", "q", "--servers", r.native, "--timeout", "1m"); got != "kept" {
 		t.Errorf("after a second start, the queue holds %q", got)
 	}
 }

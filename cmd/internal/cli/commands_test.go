@@ -45,13 +45,13 @@ func TestCommandsOnSingleNode(t *testing.T) {
 		first.Properties["content_type"] != "application/json" || first.Properties["priority"] != 3.0 || first.Headers["attempt"] != 1.0 {
 		t.Errorf("%+v", first)
 	}
-	if out := warren(t, "", "get", "invoices", "--requeue"); out != "a\n" {
+	if out := warren(t, "", "get", "invoices", "--requeue"); out != "a" {
 		t.Errorf("get: %q", out)
 	}
 	if out := warren(t, "", "consume", "invoices", "--count", "2", "--requeue"); out != "a\nb\n" {
 		t.Errorf("consume --requeue: %q", out)
 	}
-	if out := warren(t, "", "get", "invoices"); out != "a\n" {
+	if out := warren(t, "", "get", "invoices"); out != "a" {
 		t.Errorf("get: %q", out)
 	}
 	if out := warren(t, "", "list", "queues"); !strings.Contains(out, "invoices  2") || !strings.Contains(out, `{"x-max-length":1000}`) {

@@ -2,10 +2,12 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/warrenmq/warren/client"
+	"github.com/warrenmq/warren/cmd/internal/host/pipe"
 )
 
 type consume struct {
@@ -52,15 +54,21 @@ func (c *consume) Run(ctx context.Context, std Streams) error {
 		if isStream && c.Offset == "" && c.Cursor == "" {
 			_ = printLine(std.Err, "reading stream %s from offset %d; --offset selects earlier messages", c.Queue, offset)
 		}
-		out := &messagePrinter{outputFlags: c.outputFlags, w: newDurableWriter(std.Out), terminal: isTerminal(std.Out),
-			ack: !autoAck && !c.Requeue, offsets: c.PrintOffset}
+		out := newMessagePrinter(c.outputFlags, std.Out)
+		out.ack, out.offsets = !autoAck && !c.Requeue, c.PrintOffset
+		if autoAck || isStream && c.Cursor == "" { // waiting for the reader would keep no message
+			out.pipe = nil
+		}
 		beforeAck := func(int) {}
 		if c.Count > 0 && out.ack && !isStream {
 			beforeAck = func(printed int) { c.limitDeliveries(ctx, ch, consumer, c.Count-printed) }
 		}
 		err = c.receive(ctx, consumer, out, beforeAck)
-		if failed := out.flush(); err == nil {
+		if failed := out.flush(ctx); err == nil {
 			err = failed
+		}
+		if errors.Is(err, pipe.ErrUnread) && c.Count == 0 { // an interrupt is the usual end
+			err = nil
 		}
 		if failed := c.closeChannel(ctx, ch, consumer, out); err == nil {
 			err = failed
@@ -117,6 +125,9 @@ func (c *consume) receive(ctx context.Context, consumer *client.Consumer, out *m
 		idle = timer.C
 	}
 	for n := 0; c.Count == 0 || n < c.Count; n++ {
+		if ctx.Err() != nil {
+			return c.interrupted(n)
+		}
 		var d *client.Delivery
 		select { // flush the output only when no delivery is waiting
 		case d = <-consumer.Deliveries():
@@ -124,7 +135,7 @@ func (c *consume) receive(ctx context.Context, consumer *client.Consumer, out *m
 			if len(out.pending) > 0 {
 				beforeAck(n)
 			}
-			if err := out.flush(); err != nil {
+			if err := out.flush(ctx); err != nil {
 				return err
 			}
 			if timer != nil { // time spent on a slow output does not count
@@ -138,21 +149,29 @@ func (c *consume) receive(ctx context.Context, consumer *client.Consumer, out *m
 				}
 				return nil
 			case <-ctx.Done():
-				if c.Count > 0 {
-					return fmt.Errorf("interrupted after %d of %d messages", n, c.Count)
-				}
-				return nil
+				return c.interrupted(n)
 			}
 		}
 		if d == nil {
 			return c.explain(consumer.Err())
 		}
-		if len(out.pending)+1 == ackBatch || n+1 == c.Count {
-			beforeAck(n + 1)
-		}
 		if err := out.print(d); err != nil {
 			return err
 		}
+		if out.full() || n+1 == c.Count {
+			beforeAck(n + 1)
+			if err := out.flush(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// interrupted returns the result of a command that is interrupted after n messages.
+func (c *consume) interrupted(n int) error {
+	if c.Count > 0 {
+		return fmt.Errorf("interrupted after %d of %d messages", n, c.Count)
 	}
 	return nil
 }
@@ -166,17 +185,18 @@ type get struct {
 
 // Run prints one message. It fails if the queue is empty.
 func (g *get) Run(ctx context.Context, std Streams) error {
-	return g.withChannel(ctx, func(ctx context.Context, ch *client.Channel) error {
-		d, err := ch.Get(ctx, g.Queue, false)
+	return g.withChannel(ctx, func(request context.Context, ch *client.Channel) error {
+		d, err := ch.Get(request, g.Queue, false)
 		if err != nil {
 			return explainStream(err, g.Queue, "which get cannot read: use warren consume with --offset and --count 1")
 		}
 		if d == nil {
 			return fmt.Errorf("queue %s is empty", g.Queue)
 		}
-		out := &messagePrinter{outputFlags: g.outputFlags, w: newDurableWriter(std.Out), terminal: isTerminal(std.Out)}
+		out := newMessagePrinter(g.outputFlags, std.Out)
+		out.exact = !g.JSON && !out.terminal
 		if err = out.print(d); err == nil {
-			err = out.flush()
+			err = out.flush(ctx)
 		}
 		// A slow output may have used up the time for the request.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.Timeout)

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -30,5 +32,21 @@ func TestUnprintedMessagesUseNoAttempt(t *testing.T) {
 	}
 	if got := warren(t, "", words("consume q --count 100 --wait 10s")...); got != bodies {
 		t.Errorf("got %d messages, want %d", strings.Count(got, "\n"), total)
+	}
+}
+
+func TestGetWritesTheExactBody(t *testing.T) {
+	nodeWithQueue(t)
+	for _, body := range []string{"\x00\xff no line break", "line\n"} {
+		warren(t, "", "publish", "", "q", "--file", secretFile(t, body))
+		out, err := os.Create(filepath.Join(t.TempDir(), "body"))
+		must(t, err)
+		if failure, status := runWithOutput(out, "get q"); status != 0 {
+			t.Fatalf("got status %d: %s", status, failure)
+		}
+		must(t, out.Close())
+		if got, err := os.ReadFile(out.Name()); string(got) != body {
+			t.Errorf("got %q and %v, want %q", got, err, body)
+		}
 	}
 }

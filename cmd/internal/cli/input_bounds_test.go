@@ -45,7 +45,7 @@ func TestBodiesAreEscapedOnlyOnATerminal(t *testing.T) {
 	for terminal, want := range map[bool]string{false: "a\n\x1b\n", true: "a\n\\x1b\n"} {
 		var out strings.Builder
 		p := messagePrinter{w: bufio.NewWriter(&out), terminal: terminal}
-		if p.print(&client.Delivery{Message: client.Message{Body: []byte("a\n\x1b")}}) != nil || p.flush() != nil || out.String() != want {
+		if p.print(&client.Delivery{Message: client.Message{Body: []byte("a\n\x1b")}}) != nil || p.flush(t.Context()) != nil || out.String() != want {
 			t.Errorf("terminal %v: %q", terminal, out.String())
 		}
 	}

@@ -162,7 +162,7 @@ func TestPublishedLines(t *testing.T) {
 		}
 	}
 	expectOutput(t, "publish amq.fanout --body \xe9", 0, "confirmed 1")
-	expectOutput(t, "get q", 0, "\xe9\n")
+	expectOutput(t, "get q", 0, "\xe9")
 	_, failure, status := try("a\nb\n"+strings.Repeat("x", 17<<20), "publish", "", "q")
 	for _, want := range []string{"line 3", "16 MiB", "use --file", "2 messages were confirmed"} {
 		if status != 1 || !strings.Contains(failure, want) {
@@ -178,7 +178,7 @@ func TestPublishedFiles(t *testing.T) {
 	must(t, os.WriteFile(path, []byte(content), 0o600))
 	for _, file := range []string{path, "-"} {
 		warren(t, content, "publish", "", "q", "--file", file)
-		expectOutput(t, "get q", 0, content+"\n")
+		expectOutput(t, "get q", 0, content)
 	}
 	if err := os.Truncate(path, 4<<30); err != nil { // a sparse file
 		t.Fatal(err)

@@ -6,12 +6,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"syscall"
 	"time"
 	"unicode/utf8"
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/cli/printable"
+	"github.com/warrenmq/warren/cmd/internal/host/pipe"
 	"github.com/warrenmq/warren/protocol/amqp10"
 )
 
@@ -24,16 +27,25 @@ type outputFlags struct {
 const ackBatch = 64
 
 // messagePrinter prints deliveries. It acknowledges them only after flushing the output, so that a
-// failed write loses no message.
+// failed write loses no message. A pipe gets one message at a time, which is flushed once it has been
+// read, so that a reader that exits loses none either.
 type messagePrinter struct {
 	outputFlags
 	w        *bufio.Writer
-	terminal bool // w is a terminal, so control characters in bodies are escaped
+	pipe     *os.File // the output, if flush waits for its reader
+	terminal bool     // w is a terminal, so control characters in bodies are escaped
+	exact    bool     // no line break follows a body
 	ack      bool
 	offsets  bool               // a message's offset precedes its body
 	pending  []*client.Delivery // printed, but not flushed
+	failure  error              // of a flush, which is not repeated
 }
 
+func newMessagePrinter(flags outputFlags, out io.Writer) *messagePrinter {
+	return &messagePrinter{outputFlags: flags, w: newDurableWriter(out), pipe: pipe.Of(out), terminal: isTerminal(out)}
+}
+
+// print adds a message to the output. The caller flushes it when it is full.
 func (p *messagePrinter) print(d *client.Delivery) error {
 	if offset, ok := d.Offset(); ok && p.offsets && !p.JSON {
 		fmt.Fprintf(p.w, "%d\t", offset)
@@ -54,18 +66,25 @@ func (p *messagePrinter) print(d *client.Delivery) error {
 		p.w.Write(d.Body)
 	}
 	p.pending = append(p.pending, d)
-	if err := p.w.WriteByte('\n'); err != nil {
-		return outputError(err)
-	}
-	if len(p.pending) >= ackBatch {
-		return p.flush()
+	if !p.exact {
+		p.w.WriteByte('\n') // Flush returns the error of any write
 	}
 	return nil
 }
 
-func (p *messagePrinter) flush() error {
-	if err := p.w.Flush(); err != nil {
-		return outputError(err)
+func (p *messagePrinter) full() bool { return p.pipe != nil || len(p.pending) >= ackBatch }
+
+func (p *messagePrinter) flush(ctx context.Context) error {
+	if p.failure != nil || len(p.pending) == 0 {
+		return p.failure
+	}
+	err := p.w.Flush()
+	if err == nil && p.pipe != nil {
+		err = pipe.AwaitReader(ctx, p.pipe)
+	}
+	if err != nil {
+		p.failure = outputError(err)
+		return p.failure
 	}
 	if p.ack {
 		for _, d := range p.pending {

@@ -56,7 +56,7 @@ func TestStandbyOutlivesTheStore(t *testing.T) {
 	h.run(": >promote")
 	h.await(`grep -oP 'promote file" index=\K\d+' standby.err | tail -1 >promote`)
 	h.await("grep -x 0 standby.status && [ ! -e promote ]")
-	h.run("warren get copy --servers 127.0.0.2:5670 | cmp -n 1000000 - body")
+	h.run("warren get copy --servers 127.0.0.2:5670 | cmp - body")
 }
 
 // A cluster loses its majority and is recovered. Its archiver moves to another host, and then the
