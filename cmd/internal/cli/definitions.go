@@ -89,9 +89,14 @@ func (c *importDefinitions) Run(ctx context.Context, command *kong.Context, std 
 	case err != nil:
 		return c.explainScope(err)
 	case c.JSON:
-		return printJSON(std.Out, report)
+		err = printJSON(std.Out, report)
+	default:
+		err = c.printReport(std.Out, report)
 	}
-	return c.printReport(std.Out, report)
+	if skipped := report.Total().Skipped; err == nil && skipped > 0 && !c.DryRun {
+		return fmt.Errorf("%d entries were skipped; the report gives the reasons", skipped)
+	}
+	return err
 }
 
 func (c *importDefinitions) name() string { return streamName(c.File, "standard input") }
@@ -137,10 +142,8 @@ func (c *importDefinitions) invalid(out io.Writer, problems []adminapi.Note) err
 
 func (c *importDefinitions) printReport(out io.Writer, r adminapi.Report) error {
 	t := newTable(out, "SECTION", "CREATED", "UPDATED", "UNCHANGED", "SKIPPED")
-	changed, skipped := 0, 0
 	for _, section := range adminapi.Sections {
 		if n := r.Counts[section]; n != (adminapi.Counts{}) {
-			changed, skipped = changed+n.Created+n.Updated, skipped+n.Skipped
 			t.row(section, n.Created, n.Updated, n.Unchanged, n.Skipped)
 		}
 	}
@@ -158,10 +161,11 @@ func (c *importDefinitions) printReport(out io.Writer, r adminapi.Report) error 
 		return printLine(out, "%s is valid; this dry run changed nothing", c.name())
 	}
 	summary := "imported " + c.name()
-	if skipped > 0 {
-		summary += fmt.Sprintf(", except for %d skipped entries", skipped)
+	total := r.Total()
+	if total.Skipped > 0 {
+		summary += fmt.Sprintf(", except for %d skipped entries", total.Skipped)
 	}
-	if changed == 0 {
+	if total.Created+total.Updated == 0 {
 		summary += "; nothing was changed"
 	}
 	return printLine(out, "%s", summary)

@@ -21,7 +21,8 @@ type exportDefinitions struct {
 	File string `arg:"" optional:"" help:"File to create or replace, readable only by its owner (default: standard output)."`
 }
 
-// Run writes the definitions, and warns of those that RabbitMQ could not use.
+// Run writes the definitions, and warns of those that RabbitMQ could not use. It fails, after
+// writing them, if they omit an object.
 func (c *exportDefinitions) Run(ctx context.Context, command *kong.Context, std Streams) error {
 	vhost, err := c.scope(command)
 	if err != nil {
@@ -52,10 +53,12 @@ func (c *exportDefinitions) Run(ctx context.Context, command *kong.Context, std 
 	if err != nil {
 		return err
 	}
+	omitted := 0
 	for _, n := range content.Notes {
 		effect := "changes"
 		if n.Omitted {
 			effect = "omits"
+			omitted++
 		}
 		warn(std.Err, fmt.Sprintf("the export %s %q in the %s of virtual host %q: %s", effect, n.Name, n.Section,
 			cmp.Or(n.Vhost, vhost), n.Reason))
@@ -65,6 +68,9 @@ func (c *exportDefinitions) Run(ctx context.Context, command *kong.Context, std 
 			"--vhost, or use warren backup", maxDefinitionsBytes>>20))
 	}
 	warnAll(std.Err, content.warnings())
+	if omitted > 0 {
+		return fmt.Errorf("the export lacks %d objects; warren backup includes them", omitted)
+	}
 	return nil
 }
 

@@ -118,7 +118,7 @@ type delayedStep struct {
 // move moves the selected messages to a queue, or deletes them if to is "".
 func (d delayedMessages) move(ctx context.Context, std Streams, flags *moveFlags, f *filter, to string, evict bool) error {
 	step, sample := delayedStep{Key: f.filter().Key, Headers: f.Header, DryRun: flags.DryRun, Evict: evict}, uint64(sampleSize)
-	if flags.Limit != nil && *flags.Limit > 0 {
+	if flags.Limit != nil {
 		step.Limit, sample = *flags.Limit, min(sample, *flags.Limit)
 	}
 	path, verb, route := d.path()+"/move", "delete", "scheduled in queue "+d.name
@@ -152,7 +152,7 @@ func (d delayedMessages) move(ctx context.Context, std Streams, flags *moveFlags
 			fmt.Errorf("skipped %d messages: %s", sum.Kept, sum.Reason))
 	}
 	if err := printTally(std, sum, action, route); err != nil || !flags.DryRun || sum.Moved == 0 {
-		return err
+		return cmp.Or(err, flags.checkSkipped(sum, verb))
 	}
 	return d.printTable(ctx, std, f, 0, sample)
 }

@@ -129,10 +129,11 @@ func TestNamesAreEscapedInOutput(t *testing.T) {
 	warren(t, "x\n", "publish", "amq.direct")
 	run("consume q --count 1 --requeue --json --wait 1m", 0)
 	for _, line := range []string{"list queues", "list queues --json", "peek q --json", "unbind amq.direct NAME", "purge NAME",
-		"move NAME --to q", "delete queue NAME", "redrive q", "declare exchange NAME", "delete exchange NAME", "declare vhost NAME",
+		"move NAME --to q", "delete queue NAME", "declare exchange NAME", "delete exchange NAME", "declare vhost NAME",
 		"delete vhost NAME", "set policy NAME ^z max-length=1", "delete policy NAME", "set limit max-channels 1 --for-user NAME"} {
 		run(line, 0)
 	}
+	run("redrive q", 1)
 	run("get NAME", 1)
 	run("get q --NAME", 2)
 	run("publish x --property NAME=1", 2)

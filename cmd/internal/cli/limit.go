@@ -93,7 +93,7 @@ type listLimits struct{ listFlags }
 
 // Run lists limits.
 func (l *listLimits) Run(ctx context.Context, command *kong.Context, std Streams) error {
-	fetch := inVhost(&l.listFlags, command, std, (*client.Connection).Limits, func(r native.LimitRow) string {
+	fetch := inVhost(&l.listFlags, command, (*client.Connection).Limits, func(r native.LimitRow) string {
 		return cmp.Or(r.Vhost, l.Vhost) // a user's limit applies in every virtual host
 	})
 	return printRows(ctx, &l.listFlags, std.Out, fetch, []string{"SCOPE", "NAME", "LIMIT", "VALUE"}, func(r native.LimitRow) []any {

@@ -79,7 +79,7 @@ func rowPrinter[T any](l *listFlags, out io.Writer, fetch func(*client.Connectio
 type fetchFunc[T any] = func(*client.Connection, context.Context, string) ([]T, error)
 
 // inVhost limits a list of all virtual hosts to the one in the flag --vhost, if that is given.
-func inVhost[T any](l *listFlags, command *kong.Context, std Streams, fetch fetchFunc[T], vhostOf func(T) string) fetchFunc[T] {
+func inVhost[T any](l *listFlags, command *kong.Context, fetch fetchFunc[T], vhostOf func(T) string) fetchFunc[T] {
 	if !hasVhostFlag(command) || l.Vhost == "" {
 		return fetch
 	}
@@ -87,7 +87,7 @@ func inVhost[T any](l *listFlags, command *kong.Context, std Streams, fetch fetc
 		rows, err := fetch(conn, ctx, filter)
 		rows = slices.DeleteFunc(rows, func(r T) bool { return vhostOf(r) != l.Vhost })
 		if err == nil && len(rows) == 0 && findVhost(ctx, conn, l.Vhost) == absent {
-			warn(std.Err, "there is no virtual host "+l.Vhost)
+			err = fmt.Errorf("there is no virtual host %s", l.Vhost)
 		}
 		return rows, err
 	}
@@ -198,7 +198,7 @@ type listConnections struct{ listFlags }
 
 // Run lists client connections.
 func (l *listConnections) Run(ctx context.Context, command *kong.Context, std Streams) error {
-	fetch := inVhost(&l.listFlags, command, std, (*client.Connection).Connections, func(r native.ConnectionRow) string { return r.Vhost })
+	fetch := inVhost(&l.listFlags, command, (*client.Connection).Connections, func(r native.ConnectionRow) string { return r.Vhost })
 	advice := map[string]string{} // by the reason for a wait
 	err := l.administer(ctx, rowPrinter(&l.listFlags, std.Out, fetch,
 		[]string{"ID", "CLIENT", "PEER", "VHOST", "USER", "PROTOCOL", "CHANNELS", "SINCE", "STATE"}, func(r native.ConnectionRow) []any {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -21,14 +22,28 @@ type moveFlags struct {
 	DryRun bool    `help:"Count the matching messages and show a sample without changing anything."`
 }
 
+// Validate is Kong's hook. A script that computes a limit of 0 does not mean every message.
+func (m *moveFlags) Validate() error {
+	if m.Limit != nil && *m.Limit == 0 {
+		return errors.New("--limit 0 would select nothing: give a positive number, or omit the flag")
+	}
+	return nil
+}
+
+// checkSkipped fails if selected messages were skipped, unless others have made up the limit.
+func (m *moveFlags) checkSkipped(t client.Tally, verb string) error {
+	if m.DryRun || t.Held+t.Kept == 0 || m.Limit != nil && t.Moved >= *m.Limit {
+		return nil
+	}
+	return fmt.Errorf("%d selected messages were not %sd", t.Held+t.Kept, verb)
+}
+
 // run moves or deletes messages, reports progress on standard error and prints a summary. verb is
 // "move" or "delete", and route names the source and destination for the summary.
 func (m *moveFlags) run(ctx context.Context, std Streams, at *target, want client.Move, verb, route string) error {
 	want.DryRun = m.DryRun
 	if m.Limit != nil {
-		if want.Limit = *m.Limit; want.Limit == 0 {
-			warn(std.Err, "--limit 0 sets no limit")
-		}
+		want.Limit = *m.Limit
 	}
 	return at.withConnection(ctx, func(conn *client.Connection) error {
 		steps, touch, stop := at.idleTimeout(ctx)
@@ -66,7 +81,7 @@ func (m *moveFlags) run(ctx context.Context, std Streams, at *target, want clien
 			return fmt.Errorf("a destination is full, so messages remain in queue %s; %s", want.Queue, remedy)
 		}
 		if !m.DryRun || sum.Matched == 0 || want.Target == native.MoveCorruptToNowhere { // there is no content to show
-			return nil
+			return m.checkSkipped(sum, verb)
 		}
 		t := newPeekTable(std)
 		limit := uint64(sampleSize)
@@ -177,9 +192,6 @@ type deleteMessages struct {
 
 // Run deletes messages.
 func (d *deleteMessages) Run(ctx context.Context, std Streams) error {
-	if d.Limit != nil && *d.Limit == 0 && !d.All {
-		return usageErrorf("--limit 0 would delete every message: give a positive number, or omit the flag")
-	}
 	if d.Key != nil && *d.Key == "" && !d.All {
 		return usageErrorf("--key is empty and would match every message: give a pattern, or omit the flag")
 	}

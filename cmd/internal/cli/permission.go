@@ -124,7 +124,7 @@ type listPermissions struct{ listFlags }
 
 // Run lists the permissions.
 func (l *listPermissions) Run(ctx context.Context, command *kong.Context, std Streams) error {
-	fetch := inVhost(&l.listFlags, command, std, (*client.Connection).Permissions, func(r native.PermissionRow) string { return r.Vhost })
+	fetch := inVhost(&l.listFlags, command, (*client.Connection).Permissions, func(r native.PermissionRow) string { return r.Vhost })
 	return l.administer(ctx, rowPrinter(&l.listFlags, std.Out, fetch,
 		[]string{"VHOST", "USER", "CONFIGURE", "WRITE", "READ"}, func(r native.PermissionRow) []any {
 			return []any{r.Vhost, r.User, patternLabel(r.Configure), patternLabel(r.Write), patternLabel(r.Read)}
@@ -135,7 +135,7 @@ type listTopicPermissions struct{ listFlags }
 
 // Run lists the topic permissions.
 func (l *listTopicPermissions) Run(ctx context.Context, command *kong.Context, std Streams) error {
-	fetch := inVhost(&l.listFlags, command, std, (*client.Connection).TopicPermissions, func(r native.TopicPermissionRow) string { return r.Vhost })
+	fetch := inVhost(&l.listFlags, command, (*client.Connection).TopicPermissions, func(r native.TopicPermissionRow) string { return r.Vhost })
 	return l.administer(ctx, rowPrinter(&l.listFlags, std.Out, fetch,
 		[]string{"VHOST", "USER", "EXCHANGE", "WRITE", "READ"}, func(r native.TopicPermissionRow) []any {
 			return []any{r.Vhost, r.User, r.Exchange, patternLabel(r.Write), patternLabel(r.Read)}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/warrenmq/warren/client"
 )
 
 // words splits a command line. Two single quotes stand for an empty word.
@@ -85,7 +87,8 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 			step{"set user app", 2, "", "--new-password-file"},
 			step{"set user app --user guest --password guest", 2, "", "--new-password-file"},
 			step{"list queues --password secret", 2, "", "--password requires --user"},
-			step{"set user app --tags monitoring --vhost /", 0, "updated", "--vhost does not limit"},
+			step{"set user app --tags monitoring --vhost /", 2, "", "--vhost cannot limit"},
+			step{"delete user app --vhost /", 2, "", "--vhost cannot limit"},
 			step{"declare queue a --argument x-mesage-ttl=5000", 0, "declared", "write x-message-ttl"},
 			step{"declare stream t --argument x-max-aeg=1h", 0, "declared", "write x-max-age"},
 			step{"declare queue b --argument x-dead-letter-exchange=nosuch", 0, "declared", `"nosuch" does not exist`},
@@ -98,8 +101,9 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 			step{"bind amq.headers a --argument x-macth=any", 0, "bound", "write x-match"},
 			step{"set policy dlx ^z dead-letter-exchange=nosuch", 0, "set", "does not exist"},
 			step{"peek a --truncate 5", 0, "", "--truncate"},
-			step{"move a --to b --limit 0", 0, "moved 0", "--limit 0"},
-			step{"definitions import " + file, 0, "except for 1 skipped", ""},
+			step{"move a --to b --limit 0", 2, "", "--limit 0"},
+			step{"redrive a --limit 0", 2, "", "--limit 0"},
+			step{"definitions import " + file, 1, "except for 1 skipped", "1 entries were skipped"},
 			step{line: "set permission app --vhost quorum --read .*"})
 		for _, list := range []string{"permissions", "limits", "topic-permissions", "connections"} {
 			warren(t, "", "set", "limit", "max-connections", "99")
@@ -108,7 +112,7 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 			}
 		}
 		runSteps(t, step{line: "list permissions --vhost quorum", out: "app"},
-			step{"list permissions --vhost nosuch", 0, "", "no virtual host nosuch"})
+			step{"list permissions --vhost nosuch", 1, "", "no virtual host nosuch"})
 	})
 
 	t.Run("export names what it omits", func(t *testing.T) {
@@ -117,7 +121,7 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 			arguments = append(arguments, "--argument", strconv.Itoa(i)+"=1")
 		}
 		warren(t, "", arguments...)
-		runSteps(t, step{"definitions export", 0, "warren_notes", `omits "many" in the queues`},
+		runSteps(t, step{"definitions export", 1, "warren_notes", `omits "many" in the queues`},
 			step{line: "delete queue many"})
 	})
 
@@ -224,4 +228,25 @@ func TestLoginConflictsNameTheVariables(t *testing.T) {
 			failsWith(t, "WARREN_"+kind+" and WARREN_"+kind+"_FILE", "list", "queues")
 		})
 	}
+}
+
+func TestSkippedMessagesFailTheCommand(t *testing.T) {
+	node := nodeWithQueue(t)
+	runLines(t, "declare queue to --durable")
+	warren(t, "held\n1\n2\n3\n", "publish", "", "q")
+	conn, err := client.Dial(t.Context(), []string{node.native})
+	must(t, err)
+	defer conn.Close(t.Context())
+	ch, err := conn.Channel(t.Context())
+	must(t, err)
+	if d, err := ch.Get(t.Context(), "q", false); d == nil {
+		t.Fatalf("got no message: %v", err)
+	}
+	runSteps(t, step{"move q --to to --dry-run", 0, "would move 3", ""},
+		step{"move q --to to --limit 1", 0, "moved 1", ""},
+		step{"move q --to-exchange amq.direct", 1, "skipped 2 unroutable", "3 selected messages were not moved"},
+		step{"redrive q", 1, "unroutable", "3 selected messages were not moved"},
+		step{"move q --to to --limit 3", 1, "moved 2", "1 selected messages were not moved"},
+		step{"delete messages q --all", 1, "skipped 1 unacknowledged", "1 selected messages were not deleted"},
+		step{"delete messages to --all", 0, "deleted 3", ""})
 }

@@ -31,6 +31,9 @@ type setUser struct {
 
 // Run creates or changes the user. Whatever is not given stays as it is.
 func (s *setUser) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	if err := refuseVhostFlag(command); err != nil {
+		return err
+	}
 	user := client.User{Name: s.Name, KeepTags: s.Tags == nil}
 	if s.Tags != nil {
 		user.Tags = parseTags(*s.Tags)
@@ -62,7 +65,6 @@ func (s *setUser) Run(ctx context.Context, command *kong.Context, std Streams) e
 			if err := changeAccess(ctx, conn, std, user.Name, func() error { return conn.PutUser(ctx, user) }); err != nil {
 				return err
 			}
-			warnOfVhostFlag(command, std)
 			return s.report(ctx, conn, current, &user, std)
 		})
 	})
@@ -78,12 +80,13 @@ func isUser(name string) func(native.UserRow) bool {
 	return func(r native.UserRow) bool { return r.Name == name }
 }
 
-// warnOfVhostFlag follows a change of a user, which --vhost may have been meant to limit.
-func warnOfVhostFlag(command *kong.Context, std Streams) {
+// refuseVhostFlag precedes a change of a user, which --vhost may be meant to limit.
+func refuseVhostFlag(command *kong.Context) error {
 	if hasVhostFlag(command) {
-		warn(std.Err, "--vhost does not limit this command: a user belongs to the whole cluster, "+
-			"and permissions give it access to a virtual host")
+		return usageErrorf("--vhost cannot limit this command, because a user belongs to the whole cluster: " +
+			"omit the flag, or use warren set permission or warren delete permission")
 	}
+	return nil
 }
 
 // report says what a successful request has changed. before is nil for a new user.
@@ -172,13 +175,15 @@ type deleteUser struct {
 
 // Run deletes the user.
 func (d *deleteUser) Run(ctx context.Context, command *kong.Context, std Streams) error {
+	if err := refuseVhostFlag(command); err != nil {
+		return err
+	}
 	wasDefault := d.Name == builtInLogin
 	err := d.administer(ctx, func(ctx context.Context, conn *client.Connection) error {
 		wasDefault = wasDefault || findRow(ctx, conn.Users, d.Name, func(r native.UserRow) bool { return r.Name == d.Name && r.Default }) == present
 		if err := changeAccess(ctx, conn, std, d.Name, func() error { return conn.DeleteUser(ctx, d.Name) }); err != nil {
 			return err
 		}
-		warnOfVhostFlag(command, std)
 		return printLine(std.Out, "deleted user %s", d.Name)
 	})
 	if err == nil && wasDefault && d.admitsAnonymous(ctx) {

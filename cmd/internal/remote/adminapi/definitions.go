@@ -22,6 +22,14 @@ type Report struct {
 	Warnings []Note            `json:"warnings"`
 }
 
+// Total adds up the counts of all sections.
+func (r Report) Total() (t Counts) {
+	for _, c := range r.Counts {
+		t = Counts{t.Created + c.Created, t.Updated + c.Updated, t.Unchanged + c.Unchanged, t.Skipped + c.Skipped}
+	}
+	return t
+}
+
 // Counts tells what became of the entries of one section.
 type Counts struct {
 	Created   int `json:"created"`
