@@ -21,12 +21,17 @@ func (s *Session) PutParameter(ctx context.Context, component, name, value strin
 		return false, err
 	}
 	var passwordsFrom string
-	if stored, ok := s.machine.Parameter(vhost, component, name); ok && spec.HasURIs(component) {
+	stored, exists := s.machine.Parameter(vhost, component, name)
+	if exists && spec.HasURIs(component) {
 		if restored := spec.KeepPasswords(value, stored); restored != value {
 			value, passwordsFrom = restored, stored
 		}
 	}
-	if err := cmp.Or(parameter.Check(component, name, value), parameter.CheckLevel(component, s.machine.FeatureLevel())); err != nil {
+	err = cmp.Or(parameter.Check(component, name, value), parameter.CheckLevel(component, s.machine.FeatureLevel()))
+	if err == nil && component == spec.Component {
+		value, err = parameter.WithShovelMode(value, stored, s.machine)
+	}
+	if err != nil {
 		return false, errorf(fsm.PreconditionFailed, "PRECONDITION_FAILED - Validation failed: %v", err)
 	}
 	checked := s.permit.CheckedVhosts(value)

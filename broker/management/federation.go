@@ -67,7 +67,7 @@ func (c *call) linkObject(s *federation.Status) object {
 	o := object{"node": c.nodeName(), "id": s.Name, "vhost": s.Vhost.Name, "upstream": s.Upstream,
 		"type": s.Kind, s.Kind: s.Local, "upstream_" + s.Kind: s.Remote, "uri": s.SourceURI,
 		"status": s.State, "timestamp": s.Since.UTC().Format(time.DateTime),
-		"blocked_status": s.Flow, "forwarded": s.Forwarded, "pending": s.Pending}
+		"blocked_status": s.Flow, "forwarded": s.Forwarded, "dropped": s.Dropped, "pending": s.Pending}
 	if s.Kind == "queue" && s.Spec != nil {
 		o["consumer_tag"] = s.Spec.Source.ConsumerTag
 	}

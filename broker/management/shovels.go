@@ -106,7 +106,8 @@ func (c *call) shovel() error {
 func (c *call) shovelObject(s *shovel.Status) object {
 	o := object{"node": c.nodeName(), "name": s.Name, "vhost": s.Vhost.Name, "type": "dynamic",
 		"state": s.State, "timestamp": s.Since.UTC().Format(time.DateTime), "blocked_status": s.Flow,
-		"forwarded": s.Forwarded, "pending": s.Pending, "remaining": "unlimited", "remaining_unacked": "unlimited"}
+		"forwarded": s.Forwarded, "dropped": s.Dropped, "pending": s.Pending,
+		"remaining": "unlimited", "remaining_unacked": "unlimited"}
 	if s.Limited {
 		o["remaining"], o["remaining_unacked"] = s.Remaining-min(s.Remaining, s.Pending), s.Remaining
 	}

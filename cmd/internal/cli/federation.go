@@ -111,7 +111,7 @@ type listLinks struct {
 func (l *listLinks) Run(ctx context.Context, std Streams) error {
 	var rows []struct {
 		ID, Vhost, Type, Exchange, Queue, Upstream, Status, Reason, Warning string
-		Forwarded                                                           uint64
+		Forwarded, Dropped                                                  uint64
 	}
 	path := adminapi.Path("federation-links", l.Vhost)
 	if l.Down {
@@ -120,9 +120,10 @@ func (l *listLinks) Run(ctx context.Context, std Streams) error {
 	if err := l.fetch(ctx, std, path, &rows); err != nil || l.JSON {
 		return err
 	}
-	t := newTable(std.Out, "ID", "VHOST", "TYPE", "NAME", "UPSTREAM", "STATUS", "FORWARDED", "REASON")
+	t := newTable(std.Out, "ID", "VHOST", "TYPE", "NAME", "UPSTREAM", "STATUS", "FORWARDED", "DROPPED", "REASON")
 	for _, r := range rows {
-		t.row(r.ID, r.Vhost, r.Type, cmp.Or(r.Exchange, r.Queue), r.Upstream, r.Status, r.Forwarded, cmp.Or(r.Reason, r.Warning))
+		t.row(r.ID, r.Vhost, r.Type, cmp.Or(r.Exchange, r.Queue), r.Upstream, r.Status, r.Forwarded, r.Dropped,
+			cmp.Or(r.Reason, r.Warning))
 	}
 	return t.flush()
 }

@@ -26,7 +26,7 @@ type listShovels struct{ httpList }
 func (l *listShovels) Run(ctx context.Context, std Streams) error {
 	var rows []struct {
 		Name, Vhost, State, Reason, Warning string
-		Forwarded                           uint64
+		Forwarded, Dropped                  uint64
 
 		SrcURI       string  `json:"src_uri"`
 		SrcQueue     string  `json:"src_queue"`
@@ -42,10 +42,10 @@ func (l *listShovels) Run(ctx context.Context, std Streams) error {
 	if err := json.Unmarshal(list, &rows); err != nil {
 		return err
 	}
-	t := newTable(std.Out, "NAME", "VHOST", "SOURCE", "DESTINATION", "STATUS", "FORWARDED", "REASON")
+	t := newTable(std.Out, "NAME", "VHOST", "SOURCE", "DESTINATION", "STATUS", "FORWARDED", "DROPPED", "REASON")
 	for _, r := range rows {
 		t.row(r.Name, r.Vhost, shovelEnd(r.SrcURI, r.SrcQueue, r.SrcExchange), shovelEnd(r.DestURI, r.DestQueue, r.DestExchange),
-			r.State, r.Forwarded, cmp.Or(r.Reason, r.Warning))
+			r.State, r.Forwarded, r.Dropped, cmp.Or(r.Reason, r.Warning))
 	}
 	return t.flush()
 }

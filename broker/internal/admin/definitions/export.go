@@ -23,6 +23,8 @@ type Origin struct {
 	RabbitVersion string // the version of RabbitMQ whose format the export has
 	Version       string // Warren's own
 	Shovels       map[ShovelName]LostAccess
+
+	RabbitMQDefaults bool // see fsm.RabbitMQDefaultsParameter
 }
 
 // Export returns the definitions of a vhost, or of the whole cluster if vhost is "". They are those
@@ -51,7 +53,7 @@ func Export(i *broker.Importer, vhost string, origin Origin) (_ *Exported, err e
 		x.vhostSettings = exportSettings(&x.vhosts[0])
 	}
 	for n := range x.vhosts {
-		x.addParameters(&x.vhosts[n], stored[x.vhosts[n].Number], origin.Shovels)
+		x.addParameters(&x.vhosts[n], stored[x.vhosts[n].Number], &origin)
 	}
 	return x, nil
 }
@@ -157,7 +159,7 @@ func (x *Exported) nameOf(v *fsm.VhostDefinitions) string {
 }
 
 // addParameters adds the parameters and policies of a vhost.
-func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.ParameterInfo, lost map[ShovelName]LostAccess) {
+func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.ParameterInfo, origin *Origin) {
 	add := func(component, key string, value json.RawMessage) {
 		x.Parameters = append(x.Parameters, parameterRow{x.nameOf(v), component, key, value})
 	}
@@ -167,8 +169,11 @@ func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.Parameter
 		}
 	}
 	for _, p := range stored {
+		if p.Component == spec.Component && !origin.RabbitMQDefaults {
+			p.Value = parameter.WithoutDefaultShovelMode(p.Value)
+		}
 		name := ShovelName{v.Number, p.Name, p.Component == spec.UpstreamComponent}
-		if !spec.HasURIs(p.Component) || x.admitsShovel(x.nameOf(v), p.Component, p.Name, lost[name]) {
+		if !spec.HasURIs(p.Component) || x.admitsShovel(x.nameOf(v), p.Component, p.Name, origin.Shovels[name]) {
 			add(p.Component, p.Name, json.RawMessage(p.Value))
 		}
 	}

@@ -85,11 +85,15 @@ func (p *planner) storeParameter(e *entry, component string) {
 	if exists && spec.HasURIs(component) {
 		value = spec.KeepPasswords(value, stored)
 	}
+	var refusal error
+	if component == spec.Component {
+		value, refusal = parameter.WithShovelMode(value, stored, p.draft)
+	}
 	if exists && reflect.DeepEqual(decodeJSON[any]([]byte(value)), decodeJSON[any]([]byte(stored))) &&
 		!p.renewsTies(e, v.Number, component) {
 		return // another spelling of the same value must not restart a shovel
 	}
-	switch err := cmp.Or(parameter.CheckLevel(component, p.draft.FeatureLevel()), parameter.Check(component, name, value)); {
+	switch err := cmp.Or(refusal, parameter.CheckLevel(component, p.draft.FeatureLevel()), parameter.Check(component, name, value)); {
 	case errors.Is(err, parameter.ErrUnsupported):
 		e.skip("%v", err)
 	case err != nil:

@@ -19,7 +19,7 @@ type deferral struct {
 	messages, bytes uint64 // the limits of that command
 }
 
-// publishOrDefer confirms the messages up to the first one that is refused.
+// publishOrDefer publishes the messages up to the first one that a full queue refuses.
 func (d *localDestination) publishOrDefer(ctx context.Context, batch []*message, list []broker.Publication) error {
 	d.exchange.Store(new(strings.Clone(list[0].Exchange))) // must not keep the bodies in memory
 	r, err := d.channel.PublishOrDefer(ctx, list, d.deferral.messages, d.deferral.bytes)
@@ -28,13 +28,7 @@ func (d *localDestination) publishOrDefer(ctx context.Context, batch []*message,
 	} else if err != nil {
 		return err
 	}
-	for i, part := range r.Parts {
-		if part.Code != fsm.OK {
-			return &broker.Error{Code: part.Code, Message: part.Message}
-		}
-		batch[i].confirmed = true
-	}
-	return nil
+	return d.confirm(batch, r.Parts)
 }
 
 // deferred names the full queue for which the most messages wait, or returns "". Safe for concurrent use.

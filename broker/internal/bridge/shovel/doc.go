@@ -10,6 +10,9 @@
 // A local exchange takes a message even if some of its queues are full. The replicated state keeps
 // their copies: see fsm.PublishOrDefer.
 //
+// A message that reaches no queue is either retried like a refused one, or dropped and counted: see
+// message.confirm. A remote destination reports it with a return: see flight.
+//
 // A local source delivers only while the inbox has room. A remote one cannot be paused, so its
 // prefetch count follows the size of its messages, and deliveries that still exceed the inbox wait in
 // the spool. A body that exceeds the inbox stays in its queue or file, and is read for each send.

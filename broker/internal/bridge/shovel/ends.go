@@ -34,7 +34,8 @@ type source interface {
 	cancel(ctx context.Context) error
 	// get takes up to n messages. It returns how many it took and how many are left in the queue.
 	get(ctx context.Context, queue string, n int) (taken, left int, err error)
-	ack(ctx context.Context, tags []uint64) error
+	// ack acknowledges deliveries. A local queue puts those that are marked in dropped into the trash.
+	ack(ctx context.Context, tags []uint64, dropped map[uint64]bool) error
 }
 
 // destination is a link that accepts messages.

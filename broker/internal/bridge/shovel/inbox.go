@@ -36,6 +36,7 @@ type message struct {
 	offset, after        uint64 // in a source stream: its own offset, and the position before it
 	origin               uint64 // identifies that stream: see position.Digest and position.Number
 	confirmed            bool
+	dropped              bool   // it is confirmed, but has reached no queue
 	unreserve            func() // releases the memory reserved for sending the body; may be nil
 
 	// These fields are set only by a remote source.

@@ -1,6 +1,7 @@
 package shovel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -120,9 +121,14 @@ func hasCC(m *message) bool { return len(fsm.RoutingKeysInHeaders(m.properties))
 
 // mayMissQueue reports whether a publish can be confirmed although its queue does not exist.
 func mayMissQueue(m *message) bool {
+	return hasCC(m) || convert.IsCancellation(m.properties) || mayBeDelayed(m)
+}
+
+// mayBeDelayed reports whether a message has an x-delay that is not over.
+func mayBeDelayed(m *message) bool {
 	delay, _ := m.properties.Headers().Lookup("x-delay")
 	ms, isNumber := delay.Int()
-	return hasCC(m) || convert.IsCancellation(m.properties) || delay.Tag != 0 && (!isNumber || ms > 0)
+	return delay.Tag != 0 && (!isNumber || ms > 0)
 }
 
 // check refuses what the protocol front ends refuse.
@@ -200,14 +206,16 @@ func (d *localDestination) publish(ctx context.Context, batch []*message, list [
 	if err != nil {
 		return err
 	}
-	for i, part := range r.Parts {
-		switch {
-		case part.Code != fsm.OK:
-			err = &broker.Error{Code: part.Code, Message: part.Message}
-		case part.Routed == 0 && d.to.Queue != "" && !convert.IsCancellation(batch[i].properties):
-			err = fmt.Errorf("queue %q: %w", d.to.Queue, errNoQueue)
-		default:
-			batch[i].confirmed = true
+	return d.confirm(batch, r.Parts)
+}
+
+// confirm applies the result of each message, and returns why the first unconfirmed one is so.
+func (d *localDestination) confirm(batch []*message, results []fsm.Result) (err error) {
+	for i, r := range results {
+		if r.Code != fsm.OK {
+			err = cmp.Or[error](err, &broker.Error{Code: r.Code, Message: r.Message})
+		} else {
+			err = cmp.Or(err, batch[i].confirm(d.to, r.Routed > 0))
 		}
 	}
 	return err

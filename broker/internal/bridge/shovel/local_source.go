@@ -114,7 +114,7 @@ func (s *localSource) get(ctx context.Context, queue string, _ int) (taken, left
 
 // ack waits until the acknowledgements are committed, so that a failover repeats only the messages
 // that are in flight.
-func (s *localSource) ack(ctx context.Context, tags []uint64) error {
+func (s *localSource) ack(ctx context.Context, tags []uint64, _ map[uint64]bool) error {
 	var ranges []broker.Range
 	for _, tag := range tags {
 		if last := len(ranges) - 1; last >= 0 && ranges[last].To+1 == tag {

@@ -78,8 +78,8 @@ func (p *poller) cancel(context.Context) error {
 	return nil
 }
 
-func (p *poller) ack(ctx context.Context, tags []uint64) error {
-	err := p.source.ack(ctx, tags)
+func (p *poller) ack(ctx context.Context, tags []uint64, dropped map[uint64]bool) error {
+	err := p.source.ack(ctx, tags, dropped)
 	p.unacked.Add(-int64(len(tags)))
 	signal(p.acked)
 	return err

@@ -64,8 +64,9 @@ func (l *leftovers) problems() (list []nodeinfo.Problem) {
 	return list
 }
 
-// Problems names the shovels that have outlived a vhost, a user or a permission, and those that wait
-// for a shared resource or a full queue. It does not wait for the Runner.
+// Problems names the shovels that have outlived a vhost, a user or a permission, those that wait
+// for a shared resource, a full queue or a binding, and those that drop a queue's messages without having
+// been told to. It does not wait for the Runner.
 func Problems(r *Runner) (list []nodeinfo.Problem) {
 	jobs := r.defined.Load()
 	if jobs == nil {
@@ -77,6 +78,10 @@ func Problems(r *Runner) (list []nodeinfo.Problem) {
 	waiting := problemKind{advice: "delete shovels, and set max-shovels for the vhosts that have the most"}
 	starved := problemKind{advice: "check the destinations of other shovels, or raise --memory"}
 	refused := problemKind{advice: RefusedAdvice}
+	unrouted := problemKind{advice: "bind a queue, or correct the shovel's exchange or key; " +
+		"to discard such messages, set it with dest-unroutable=drop"}
+	dropping := problemKind{advice: "bind a queue, and set the shovel again with dest-unroutable=wait, or with drop " +
+		"to accept this; the messages of a local queue are in the trash"}
 	for _, j := range *jobs {
 		switch s := j.status.snapshot(); {
 		case j.managed != nil || j.held:
@@ -88,11 +93,16 @@ func Problems(r *Runner) (list []nodeinfo.Problem) {
 			waiting.add(&s, "waits for a slot", "")
 		case j.status.progress.starved.Load():
 			starved.add(&s, "waits for memory", "")
+		case s.unrouted:
+			unrouted.add(&s, "is delayed: ", s.refused)
 		case s.refused != "":
 			refused.add(&s, "is delayed: ", s.refused)
+		case s.Dropped > 0 && time.Since(s.lastDrop.at) < keepHistory && s.Spec.MovesToExchange() &&
+			s.Spec.Destination.Unroutable == "":
+			dropping.add(&s, fmt.Sprintf("has dropped %d messages: ", s.Dropped), s.lastDrop.route)
 		}
 	}
-	for _, k := range []problemKind{revoked, stopped, waiting, starved, refused} {
+	for _, k := range []problemKind{revoked, stopped, waiting, starved, unrouted, refused, dropping} {
 		if k.more > 0 {
 			k.named[len(k.named)-1].Summary += fmt.Sprintf(" (and %d more; see /api/shovels)", k.more)
 		}

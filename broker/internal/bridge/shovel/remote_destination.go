@@ -1,6 +1,7 @@
 package shovel
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,44 +35,6 @@ type remoteDestination struct {
 	flight flight // guarded by mu
 }
 
-// flight is the state of the batch that was sent last.
-type flight struct {
-	before   uint64 // the number of earlier publishes
-	answers  []answer
-	open     int // messages without an answer
-	settled  int // length of the prefix that a multiple confirm has covered
-	returned bool
-}
-
-type answer uint8
-
-const (
-	unanswered answer = iota
-	accepted
-	rejected
-)
-
-// settle records a confirm. Tags outside the batch are ignored.
-func (f *flight) settle(tag uint64, multiple bool, a answer) {
-	if multiple && tag == 0 {
-		tag = f.before + uint64(len(f.answers))
-	}
-	if tag <= f.before || tag-f.before > uint64(len(f.answers)) {
-		return
-	}
-	end := int(tag - f.before)
-	start := end - 1
-	if multiple {
-		start, f.settled = f.settled, max(f.settled, end)
-	}
-	for i := start; i < end; i++ {
-		if f.answers[i] == unanswered {
-			f.answers[i] = a
-			f.open--
-		}
-	}
-}
-
 func openRemoteDestination(ctx context.Context, dialer amqpclient.Dialer, u spec.URI,
 	to *spec.Destination) (_ destination, err error) {
 	d := &remoteDestination{to: to, answered: make(chan struct{}, 1)}
@@ -85,16 +48,21 @@ func (d *remoteDestination) deferred() string { return "" }
 
 func (d *remoteDestination) stalled() bool { return d.conn.WriteWait() >= stallTimeout/2 }
 
-// Admit implements amqpclient.Handler.
-func (d *remoteDestination) Admit(m amqp091.Method, _, _ int) bool {
+// Admit implements amqpclient.Handler. It admits only the returns that must be compared with the batch.
+func (d *remoteDestination) Admit(m amqp091.Method, _, body int) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.flight.returned = d.flight.returned || m.ID() == amqp091.BasicReturnID
-	return false
+	return m.ID() == amqp091.BasicReturnID && d.flight.admitReturn(body)
 }
 
-// Message implements amqpclient.Handler. No message is admitted.
-func (d *remoteDestination) Message(amqp091.Method, amqp091.PropertyBytes, []byte) {}
+// Message implements amqpclient.Handler.
+func (d *remoteDestination) Message(m amqp091.Method, properties amqp091.PropertyBytes, body []byte) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if r, ok := m.(*amqp091.BasicReturn); ok {
+		d.flight.matchReturn(r, properties, body)
+	}
+}
 
 // Method implements amqpclient.Handler.
 func (d *remoteDestination) Method(m amqp091.Method) {
@@ -105,11 +73,7 @@ func (d *remoteDestination) Method(m amqp091.Method) {
 	case *amqp091.BasicNack:
 		f.settle(m.DeliveryTag, m.Multiple, rejected)
 	case *amqp091.BasicAck:
-		a := accepted
-		if f.returned { // a return precedes its message's ack, but does not say which that is
-			a = rejected
-		}
-		f.settle(m.DeliveryTag, m.Multiple, a)
+		f.settle(m.DeliveryTag, m.Multiple, accepted)
 	}
 	if f.open == 0 {
 		signal(d.answered)
@@ -155,8 +119,7 @@ func (d *remoteDestination) sendConfirmed(ctx context.Context, batch []*message)
 		batch = batch[:1]
 	}
 	d.mu.Lock()
-	d.flight = flight{before: d.flight.before + uint64(len(d.flight.answers)),
-		answers: make([]answer, len(batch)), open: len(batch)}
+	d.flight = d.flight.next(batch)
 	select {
 	case <-d.answered:
 	default:
@@ -165,21 +128,29 @@ func (d *remoteDestination) sendConfirmed(ctx context.Context, batch []*message)
 	err := d.publish(ctx, batch)
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.flight.batch = nil
+	var unrouted error
 	for i, a := range d.flight.answers {
-		batch[i].confirmed = a == accepted
+		if a == accepted || a == returned {
+			unrouted = cmp.Or(unrouted, batch[i].confirm(d.to, a == accepted))
+		}
 	}
 	switch code := serverCode(err); {
 	case code == amqp091.PreconditionFailed, code == amqp091.ContentTooLarge, code == amqp091.FrameError:
 		return unacceptable(err)
 	case err != nil:
 		return err
-	case d.flight.returned:
-		return fmt.Errorf("queue %q: %w", d.to.Queue, errNoQueue)
 	case slices.Contains(d.flight.answers, rejected):
 		d.lastNack = time.Now()
-		return errRefused
+		return cmp.Or(unrouted, errRefused)
 	}
-	return nil
+	return unrouted
+}
+
+// mandatory reports whether the return of a message would prove that the destination has not stored it.
+// A cancellation is never stored, and RabbitMQ's plugin for delays returns what it has stored.
+func (d *remoteDestination) mandatory(m *message) bool {
+	return !convert.IsCancellation(m.properties) && (m.exchange == "" || d.conn.IsWarren() || !mayBeDelayed(m))
 }
 
 // publish sends a batch and waits until all of it is answered.
@@ -187,7 +158,7 @@ func (d *remoteDestination) publish(ctx context.Context, batch []*message) error
 	list := make([]amqpclient.Publication, len(batch))
 	for i, m := range batch {
 		list[i] = amqpclient.Publication{Exchange: m.exchange, RoutingKey: m.routingKey,
-			Mandatory: d.to.Queue != "" && !convert.IsCancellation(m.properties), Properties: m.properties, Body: m.body}
+			Mandatory: d.mandatory(m), Properties: m.properties, Body: m.body}
 	}
 	var writing sync.WaitGroup
 	defer writing.Wait()

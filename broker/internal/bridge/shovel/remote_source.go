@@ -262,7 +262,7 @@ func (s *remoteSource) get(ctx context.Context, queue string, n int) (taken, lef
 	return taken, max(left, 0), nil
 }
 
-func (s *remoteSource) ack(ctx context.Context, tags []uint64) error {
+func (s *remoteSource) ack(ctx context.Context, tags []uint64, _ map[uint64]bool) error {
 	s.acked += uint64(len(tags))
 	s.highest = max(s.highest, slices.Max(tags))
 	// Tags count from 1, so no earlier delivery is outstanding if the highest equals their number.

@@ -283,7 +283,7 @@ func (r *Runner) retire(k key, j *job, finished bool, reason string) {
 	j.status.set(state, reason)
 	status := j.status.snapshot()
 	status.info = nil
-	r.stops.Info(j.status.log, "shovel stopped", "state", state, "forwarded", status.Forwarded)
+	r.stops.Info(j.status.log, "shovel stopped", "state", state, "forwarded", status.Forwarded, "dropped", status.Dropped)
 	r.history = slices.DeleteFunc(r.history, func(s Status) bool { return s.key() == k })
 	r.history = append(slices.Delete(r.history, 0, max(len(r.history)+1-maxHistory, 0)), status)
 }

@@ -152,7 +152,7 @@ func (s *shovel) attempt() error {
 	rewriter := &rewriter{to: &s.spec.Destination, hop: hop, moves: s.spec.Source.Queue != ""}
 	t := &transfer{lifetime: s.lifetime, spec: s.spec, source: from, inbox: in, outlet: out, progress: progress,
 		stream: s.stream, rewrite: rewriter.apply, oneConsumer: &s.oneConsumer, refusedCheck: &s.refusedCheck,
-		log: s.status.log, exchangeQueue: s.queue}
+		log: s.status.log, exchangeQueue: s.queue, dropped: map[uint64]bool{}}
 	t.remote, _ = from.(*remoteSource)
 	if a := s.attachment; a != nil {
 		t.rewrite, t.demand = a.rewrite, a.Demand

@@ -39,6 +39,7 @@ type Status struct {
 	Flow                      string
 	SourceURI, DestinationURI string // those last connected to, or else the first ones
 	Forwarded, Pending        uint64
+	Dropped                   uint64 // messages that have reached no queue; not in Forwarded
 	Limited                   bool   // Remaining is known
 	Remaining                 uint64 // messages until the shovel finishes, including Pending
 
@@ -46,9 +47,17 @@ type Status struct {
 	Revocation         string // see broker.ParameterWatch.Revocation
 	StopCause          string // the deletion or revocation that keeps the shovel from running, or ""
 
-	refused                       string          // also while the source is disconnected
+	refused                       string // also while the source is disconnected
+	unrouted                      bool   // refused says that a message finds no queue
+	lastDrop                      drop
 	info                          *fsm.ShovelInfo // nil once the shovel is no longer defined
 	sourceVhost, destinationVhost uint64          // where the ends last connected; 0 if remote
+}
+
+// drop describes a message that has reached no queue, and was acknowledged nevertheless.
+type drop struct {
+	route string // see describeUnrouted
+	at    time.Time
 }
 
 // Refused returns why the destination or one of its queues refuses messages, or "".
@@ -67,6 +76,7 @@ type tracker struct {
 	blocked   func() bool   // of the destination; nil before the first connection
 	deferred  func() string // likewise
 	refused   string        // why the last send was refused, or ""
+	unrouted  bool          // that was a noRoute
 	consuming bool
 	logged    string // the last failure that was logged
 }
@@ -75,7 +85,7 @@ func (t *tracker) snapshot() Status {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s, p := t.status, t.progress
-	s.Flow, s.refused = "running", t.refused
+	s.Flow, s.refused, s.unrouted = "running", t.refused, t.unrouted && t.refused != ""
 	if s.refused == "" && t.deferred != nil {
 		s.refused = t.deferred()
 	}
@@ -94,9 +104,9 @@ func (t *tracker) snapshot() Status {
 	case p.starved.Load():
 		s.Reason = "the next message waits for memory that other shovels hold; check their destinations, and slow consumers"
 	}
-	s.Forwarded, s.Pending = p.forwarded.Load(), uint64(max(p.pending.Load(), 0))
+	s.Forwarded, s.Dropped, s.Pending = p.forwarded.Load(), p.dropped.Load(), uint64(max(p.pending.Load(), 0))
 	if limit := p.limit.Load(); limit != nil {
-		s.Limited, s.Remaining = true, *limit-s.Forwarded
+		s.Limited, s.Remaining = true, *limit-p.acked.Load()
 	}
 	return s
 }
@@ -146,6 +156,20 @@ func (t *tracker) sent(err error) {
 	t.refused = ""
 	if errors.Is(err, errRefused) {
 		t.refused = err.Error()
+	}
+	_, t.unrouted = errors.AsType[noRoute](err)
+}
+
+// recordDrop records a message that has reached no queue. It logs the first, and the first after an hour
+// without any.
+func (t *tracker) recordDrop(m *message) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	previous := t.status.lastDrop.at
+	t.status.lastDrop = drop{describeUnrouted(m), time.Now()}
+	if time.Since(previous) > keepHistory {
+		t.failures.Warn(t.log, t.kind+" dropped a message that matches no binding", "exchange", m.exchange,
+			"routing_key", m.routingKey)
 	}
 }
 

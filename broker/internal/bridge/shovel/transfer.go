@@ -48,8 +48,9 @@ type transfer struct {
 	resized   bool // it was cancelled only to change the prefetch count
 
 	queue    string
-	ackable  uint64   // acknowledgements that this round may still send
-	withheld []uint64 // tags of messages that are forwarded but not acknowledged
+	ackable  uint64          // acknowledgements that this round may still send
+	withheld []uint64        // tags of messages that are forwarded but not acknowledged
+	dropped  map[uint64]bool // those of them that have reached no queue
 }
 
 // prepare declares the source's queue and fixes the number of messages to move.
@@ -83,7 +84,7 @@ func (t *transfer) prepare() (err error) {
 	if t.stream.bounded() {
 		t.progress.limit.Store(nil) // an earlier connection may have taken the stream for a queue
 	} else if from.DeleteAfter == spec.AfterQueueLength {
-		t.progress.setLimit(t.progress.forwarded.Load() + ready)
+		t.progress.setLimit(t.progress.acked.Load() + ready)
 	}
 	return t.stream.begin(t.running)
 }
@@ -245,13 +246,30 @@ func (t *transfer) forward(batch []*message) error {
 		batch = slices.DeleteFunc(batch, func(m *message) bool {
 			if m.confirmed {
 				bytes += m.size
-				if !early {
-					t.withheld = append(t.withheld, m.tag)
-				}
+				t.recordConfirm(m, early)
 			}
 			return m.confirmed
 		})
 		t.inbox.release(bytes)
+	}
+}
+
+// recordConfirm follows the confirm of a message, whose tag is already withheld if early is set. With
+// no-ack, the message is counted now, because its outcome was unknown at the acknowledgement.
+func (t *transfer) recordConfirm(m *message, early bool) {
+	if m.dropped {
+		t.outlet.status.recordDrop(m)
+	}
+	if !early {
+		t.withheld = append(t.withheld, m.tag)
+	}
+	switch {
+	case t.spec.AckMode == spec.NoAck && m.dropped:
+		t.progress.dropped.Add(1)
+	case t.spec.AckMode == spec.NoAck:
+		t.progress.forwarded.Add(1)
+	case m.dropped:
+		t.dropped[m.tag] = true
 	}
 }
 
@@ -271,23 +289,34 @@ func (t *transfer) ack(n int) error {
 	}
 	err := t.stream.ack(t.draining, t.withheld[:n])
 	if err == nil {
-		err = t.source.ack(t.draining, t.withheld[:n])
+		err = t.source.ack(t.draining, t.withheld[:n], t.dropped)
 	}
 	if err != nil {
 		t.withheld = nil
 		return sourceError(err)
 	}
+	dropped := len(t.dropped)
+	for _, tag := range t.withheld[:n] {
+		delete(t.dropped, tag)
+	}
+	dropped -= len(t.dropped)
 	t.withheld = slices.Delete(t.withheld, 0, n)
 	t.ackable -= min(t.ackable, uint64(n))
 	t.inherited -= min(t.inherited, n)
-	t.progress.forwarded.Add(uint64(n))
+	t.progress.acked.Add(uint64(n))
+	if t.spec.AckMode != spec.NoAck {
+		t.progress.forwarded.Add(uint64(n - dropped))
+		t.progress.dropped.Add(uint64(dropped))
+	}
 	t.progress.pending.Add(-int64(n))
 	return nil
 }
 
 // progress counts a shovel's messages. It survives reconnections and restarts.
 type progress struct {
-	forwarded atomic.Uint64          // acknowledged at the source
+	acked     atomic.Uint64          // acknowledged at the source
+	forwarded atomic.Uint64          // those of them that the destination has stored
+	dropped   atomic.Uint64          // those that have reached no queue
 	pending   atomic.Int64           // received over the current connection and not acknowledged
 	limit     atomic.Pointer[uint64] // messages to move in total; nil if unlimited or not known yet
 	starved   atomic.Bool            // the next message waits for memory that other shovels hold
@@ -298,7 +327,7 @@ func (p *progress) setLimit(n uint64) { p.limit.CompareAndSwap(nil, &n) }
 
 func (p *progress) remaining() uint64 {
 	if limit := p.limit.Load(); limit != nil {
-		return *limit - p.forwarded.Load()
+		return *limit - p.acked.Load()
 	}
 	return math.MaxUint64
 }

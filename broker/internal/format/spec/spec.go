@@ -78,6 +78,7 @@ type Destination struct {
 	Exchange, Key   *string // nil keeps the message's own
 	KeepRoute       bool    // messages enter Queue with their original exchange and routing key
 	StreamCursor    string  // if set, Queue is a copy of the source stream, whose progress this cursor records
+	Unroutable      Unroutable
 	ForwardHeaders  bool
 	TimestampHeader bool
 	Properties      []Override
@@ -117,11 +118,12 @@ func Parse(value string) (*Spec, error) {
 }
 
 // SameEnds reports whether two shovels differ at most in their pace and lifetime: the prefetch
-// count, ack-mode, reconnect-delay and src-delete-after.
+// count, ack-mode, reconnect-delay, src-delete-after and dest-unroutable.
 func (s *Spec) SameEnds(other *Spec) bool {
-	from := other.Source
+	from, to := other.Source, other.Destination
+	to.Unroutable = s.Destination.Unroutable
 	from.Prefetch, from.DeleteAfter, from.Count = s.Source.Prefetch, s.Source.DeleteAfter, s.Source.Count
-	return reflect.DeepEqual(s.Source, from) && reflect.DeepEqual(s.Destination, other.Destination)
+	return reflect.DeepEqual(s.Source, from) && reflect.DeepEqual(s.Destination, to)
 }
 
 func (f *fields) end(side string) End {
@@ -153,6 +155,7 @@ func (f *fields) destination() Destination {
 	d := Destination{End: f.end("dest"), Exchange: f.optionalName("dest-exchange"),
 		Key: f.optionalName("dest-exchange-key"), KeepRoute: f.flag("dest-keep-route"),
 		StreamCursor:    f.name("dest-stream-cursor"),
+		Unroutable:      f.unroutable(),
 		ForwardHeaders:  f.flag(f.spelling("dest-add-forward-headers", "add-forward-headers")),
 		TimestampHeader: f.flag(f.spelling("dest-add-timestamp-header", "add-timestamp-header")),
 		Properties:      f.overrides(f.spelling("dest-publish-properties", "publish-properties"))}

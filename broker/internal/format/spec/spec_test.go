@@ -119,6 +119,7 @@ var refusals = []struct {
 	{`"src-uri":"amqp://?virtual_host=v"`, "belongs before", false},
 	{`"src-protocol":"amqp10","src-address":"a"`, "amqp10", true},
 	{`"dest-address":"a"`, "only for AMQP 1.0", false},
+	{`"dest-unroutable":"later"`, "wait, drop", false},
 	{`"ack-mode":"later"`, "on-confirm, on-publish, no-ack", false},
 	{`"ack-mode":"no-ack","src-delete-after":3`, "needs the ack-mode", false},
 	{`"src-delete-after":-1`, "never, queue-length", false},

@@ -213,7 +213,7 @@ func TestExchangesAndHeaders(t *testing.T) {
 		r.from.Put("amq.topic", "a.unroutable", "dropped")
 		r.from.PutWith("amq.topic", "a.b", "kept", amqp091.Properties{AppID: "old",
 			Headers: amqp091.Map{"x-shovelled": []any{amqp091.Map{"shovel-name": "earlier"}}}})
-		r.home.awaitStatus(status{State: "running", Forwarded: 2})
+		r.home.awaitStatus(status{State: "running", Forwarded: 1, Dropped: 1})
 		var p amqp091.Properties
 		if err := amqp091.DecodeProperties(r.to.MustGet("out").Properties, &p); err != nil {
 			t.Fatal(err)

@@ -154,6 +154,7 @@ type status struct {
 	State, Reason      string
 	Flow               string `json:"blocked_status"`
 	Forwarded, Pending int
+	Dropped            int
 }
 
 // awaitStatus waits until the shovel "s" has a status with the given state, flow and part of a
@@ -169,7 +170,7 @@ func (s *site) awaitStatus(want status) (got status) {
 		got = status{}
 		_ = json.Unmarshal([]byte(s.api.Do("GET", "/api/shovels/vhost/%2F/s?finished=true", "").Body), &got)
 		return got.State == want.State && strings.Contains(got.Reason, want.Reason) &&
-			(want.Flow == "" || got.Flow == want.Flow) && got.Forwarded >= want.Forwarded
+			(want.Flow == "" || got.Flow == want.Flow) && got.Forwarded >= want.Forwarded && got.Dropped >= want.Dropped
 	})
 	return got
 }

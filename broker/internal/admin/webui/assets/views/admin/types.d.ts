@@ -58,6 +58,7 @@ export interface Transfer {
   warning?: string;
   read_only?: boolean;
   forwarded: number;
+  dropped: number;
   pending: number;
 }
 

@@ -19,6 +19,7 @@ const OPTIONS = [
   { key: 'src-delete-after', type: 'string', label: 'Delete after', example: 'queue-length, or a number' },
   { key: 'ack-mode', type: 'string', label: 'Ack mode', example: 'on-confirm, no-ack' },
   { key: 'reconnect-delay', type: 'number', label: 'Reconnect delay', example: 'seconds' },
+  { key: 'dest-unroutable', type: 'string', label: 'Unroutable messages', example: 'wait or drop' },
   { key: 'dest-keep-route', type: 'boolean', label: 'Keep route', example: 'true or false' },
   { key: 'dest-add-forward-headers', type: 'boolean', label: 'Forward headers', example: 'true or false' },
   { key: 'dest-queue-args', type: 'JSON', label: 'Destination arguments', example: '{"x-queue-type": "quorum"}' },

@@ -60,8 +60,9 @@ const loadDefinition = ({ vhost, name }) =>
   get(path`api/parameters/shovel/${vhost}/${name}?hide_passwords=true`, { exact: true });
 
 /** @param {Transfer} transfer */
-export const movedCell = ({ forwarded, pending }) => [
+export const movedCell = ({ forwarded, dropped, pending }) => [
   count(forwarded),
+  dropped > 0 && h('div', {}, badge(`${count(dropped)} dropped`, 'warning')),
   pending > 0 && h('div', { class: 'muted' }, `${count(pending)} in flight`),
 ];
 
