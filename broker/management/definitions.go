@@ -15,6 +15,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/admin/definitions"
 	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/bridge/shovel"
+	"github.com/warrenmq/warren/fsm"
 )
 
 const definitionsTimeout = 5 * time.Minute
@@ -106,10 +107,13 @@ func (c *call) importDefinitions() error {
 			invalidDefinitions{errorBody{"bad_request", invalid.Error()}, invalid.Problems})
 		return nil
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return definitionsError(err)
-	case report.DryRun || queryFlag(query, "report") || len(report.Skipped)+len(report.Warnings) > 0:
+	}
+	if !report.DryRun && len(report.Shovels) > 0 {
+		c.awaitBindings(func(p *fsm.ParameterInfo) bool { return report.Shovels[[2]string{p.Vhost.Name, p.Name}] })
+	}
+	if report.DryRun || queryFlag(query, "report") || len(report.Skipped)+len(report.Warnings) > 0 {
 		return c.ok(report)
 	}
 	return c.done(http.StatusNoContent)

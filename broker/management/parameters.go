@@ -176,6 +176,9 @@ func (c *call) storeParameter(vhost, component, name string, value any, respond 
 		} else if component == spec.SetComponent {
 			c.warnOfSet(vhost, name, text.String())
 		}
+		if component == spec.Component {
+			c.awaitBindings(func(p *fsm.ParameterInfo) bool { return p.Vhost.Name == vhost && p.Name == name })
+		}
 		return respond(!created)
 	})
 }

@@ -72,6 +72,14 @@ func (c *call) warnOfShovels(user string, known ...broker.ShovelRow) {
 	}
 }
 
+// awaitBindings follows a change of the selected shovels. It delays the response until those that read an
+// exchange receive its messages, and warns of the others.
+func (c *call) awaitBindings(selected func(*fsm.ParameterInfo) bool) {
+	if c.Shovels != nil {
+		c.warn(c.Shovels.AwaitBindings(c.ctx, selected)...)
+	}
+}
+
 func (c *call) shovels() error {
 	list, err := c.visibleShovels()
 	if err != nil {

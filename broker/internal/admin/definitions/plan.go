@@ -20,7 +20,8 @@ type planner struct {
 	vhost    string    // the vhost that receives all entries, or "" for a whole import
 	accounts
 	setsTracing bool
-	defaults    broker.Defaults // zero without a cluster
+	shovels     map[[2]string]bool // see Report
+	defaults    broker.Defaults    // zero without a cluster
 
 	// assume makes the planner create the users and vhosts that entries refer to, so that a document
 	// can be checked without knowing the cluster.
@@ -55,7 +56,7 @@ type reference struct {
 func newPlanner(ctx context.Context, d *Document, draft fsm.Draft, vhost string) *planner {
 	p := &planner{ctx: ctx, document: d, draft: draft, vhost: vhost, counts: map[string]*Counts{},
 		broken: map[reference]bool{}, unserved: map[reference]bool{}, limited: map[reference]bool{},
-		streamDefault: map[string]bool{}, origins: map[string]bool{},
+		streamDefault: map[string]bool{}, origins: map[string]bool{}, shovels: map[[2]string]bool{},
 		exported: map[uint64]map[bindingIdentity]bool{}}
 	p.vacant = vacantTies(draft)
 	p.hasher = password.NewHasher()

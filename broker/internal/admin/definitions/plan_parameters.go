@@ -106,6 +106,9 @@ func (p *planner) storeParameter(e *entry, component string) {
 	p.change(e, e.vhost, func(vhost uint64) fsm.Command {
 		return fsm.PutParameter{Vhost: vhost, Component: component, Name: name, Value: value}
 	})
+	if e.ok() && component == spec.Component {
+		p.shovels[[2]string{e.vhost, name}] = true
+	}
 }
 
 // checkShovelEnds skips a shovel that uses a skipped queue of this cluster, because it would declare

@@ -24,6 +24,8 @@ type Report struct {
 	Counts   map[string]*Counts `json:"counts"` // by section
 	Skipped  []Note             `json:"skipped"`
 	Warnings []Note             `json:"warnings"`
+	// Shovels holds the vhost and the name of each shovel that the import sets.
+	Shovels map[[2]string]bool `json:"-"`
 
 	setsTracing bool // only logged, because a warning would change the status of the response
 }

@@ -28,6 +28,8 @@ type exchangeQueue struct {
 	store positionStore
 	log   *slog.Logger
 
+	binding *binding
+
 	name     string      // "" until the queue is declared
 	foreign  string      // a stored name that belongs to another cluster
 	recorded atomic.Bool // the position has held name

@@ -217,7 +217,7 @@ func (r *Runner) start(p fsm.ParameterInfo, m *Managed, watch broker.ParameterWa
 			failures: &r.failures, progress: counts}}
 	if definition != nil && definition.Source.Exchange != "" {
 		j.queue = &exchangeQueue{from: &definition.Source, store: positionStore{watch: watch, parameter: &j.parameter},
-			log: j.status.log}
+			log: j.status.log, binding: newBinding()}
 	}
 	previous := r.jobs[k]
 	if previous != nil {
@@ -232,6 +232,11 @@ func (r *Runner) start(p fsm.ParameterInfo, m *Managed, watch broker.ParameterWa
 		}
 		if j.queue != nil {
 			j.queue.load()
+			if held {
+				j.queue.binding.record(errors.New(HeldReason))
+			} else if invalid != nil {
+				j.queue.binding.record(invalid)
+			}
 		}
 		if invalid != nil {
 			j.status.failed(invalid)

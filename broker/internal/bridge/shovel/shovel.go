@@ -127,6 +127,11 @@ func (s *shovel) reconnectDelay() time.Duration {
 // attempt connects both ends and forwards messages until the source fails. The destination is
 // connected first, so that no message is taken while it is unreachable.
 func (s *shovel) attempt() error {
+	if s.queue != nil {
+		if err := s.bindExchange(); err != nil {
+			return err
+		}
+	}
 	first, err := s.openDestination(s.running)
 	if err != nil {
 		return fmt.Errorf("destination: %w", err)

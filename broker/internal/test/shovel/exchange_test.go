@@ -57,6 +57,50 @@ func expectArrivals(t *testing.T, ch *amqptest.Channel, end int) {
 	expectQueue(t, ch, "out", numbers(0, end))
 }
 
+func TestExchangeIsBoundWhenItsShovelIsSet(t *testing.T) {
+	for name, set := range map[string]func(*route){
+		"new":      func(r *route) { r.define(exchangeToOut) },
+		"imported": func(r *route) { r.home.api.Must("POST", "/api/definitions", r.definitionsFile(exchangeToOut)) },
+		"changed": func(r *route) {
+			r.define(exchangeToOut, `"src-exchange-key":"old"`)
+			r.home.awaitStatus(status{State: "running"})
+			r.define(exchangeToOut)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onRoutes(t, []string{local, pull}, func(t *testing.T, r *route) {
+				r.home.AwaitFeatureLevel()
+				r.from.Confirm()
+				set(r)
+				r.from.Put("amq.topic", "a.b", "0")
+				r.from.Settled(1, 1)
+				expectArrivals(t, r.to, 1)
+			})
+		})
+	}
+}
+
+func TestExchangeIsBoundWhileTheDestinationIsMissing(t *testing.T) {
+	onRoutes(t, []string{local, push}, func(t *testing.T, r *route) {
+		r.home.AwaitFeatureLevel()
+		r.define(exchangeToOut, `"dest-predeclared":true`)
+		r.home.awaitStatus(status{State: "terminated", Reason: "destination"})
+		r.source.publishNumbers("a.b", 0, 20)
+		r.to.Queue("out")
+		expectArrivals(t, r.to, 20)
+	})
+}
+
+func TestSettingAShovelReportsThatItsExchangeIsNotBound(t *testing.T) {
+	onRoutes(t, []string{local, pull}, func(t *testing.T, r *route) {
+		r.home.AwaitFeatureLevel()
+		response := r.home.api.Must("PUT", parameterPath, definition(r.fromURI, r.toURI, exchangeToOut+`,"src-exchange":"typo"`))
+		if got := response.Header.Get("Warning"); !strings.Contains(got, "misses") || !strings.Contains(got, "no exchange 'typo'") {
+			t.Errorf("got the warning %q, want one that names the missing exchange", got)
+		}
+	})
+}
+
 func TestBacklogOfAnExchangeWaitsWhileTheSetterHasNoAccess(t *testing.T) {
 	onRoutes(t, []string{local, pull}, func(t *testing.T, r *route) {
 		home := r.home
@@ -263,6 +307,7 @@ func (r *route) restoreCopy() *site {
 		copied.linkTo(r.source)
 	}
 	copied.api.Must("POST", "/api/restore", r.home.api.Must("GET", "/api/backup", "").Body)
+	copied.api.Must("DELETE", "/api/link-hold", "")
 	copied.awaitStatus(status{State: "running"})
 	return copied
 }

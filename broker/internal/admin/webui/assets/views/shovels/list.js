@@ -114,7 +114,7 @@ function interrupt(page, { vhost, name, src_exchange }, verb) {
         ? 'It reconnects to its source and destination. '
         : 'It stops, and its definition is deleted. ') +
       (src_exchange
-        ? 'It reads an exchange through a temporary queue, and the messages waiting there are lost.'
+        ? 'Messages that it has not moved stay in its queue at the source.'
         : 'Messages that it has not moved stay in the source queue.'),
     submit: verb,
     action: async () => {
