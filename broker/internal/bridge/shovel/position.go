@@ -32,6 +32,8 @@ type position struct {
 
 	Bound string `json:"bound,omitempty"` // the name of an exchangeQueue
 	Owner string `json:"owner,omitempty"` // the ID of the cluster that reads it
+
+	Count *count `json:"count,omitempty"` // set by positionStore.save
 }
 
 // identify returns a digest of the keys that give a position its meaning. A position that was stored
@@ -55,8 +57,10 @@ func places(from *spec.Source) (list []string) {
 type positionStore struct {
 	watch     broker.ParameterWatch
 	parameter *fsm.ParameterInfo
-	copies    bool   // the shovel has dest-stream-cursor, so that Next is only where the copy starts
-	stored    string // "" if there is no position
+	copies    bool      // the shovel has dest-stream-cursor, so that Next is only where the copy starts
+	stored    string    // "" if there is no position
+	counted   bool      // stored has a count
+	progress  *progress // of the shovel; nil if it needs no count
 }
 
 // load returns the stored position if it belongs to the source, and otherwise an empty one.
@@ -65,7 +69,8 @@ func (s *positionStore) load(source string) (p position) {
 	if s.copies {
 		source += " copy"
 	}
-	if json.Unmarshal([]byte(s.stored), &p) != nil || p.Source != source {
+	err := json.Unmarshal([]byte(s.stored), &p)
+	if s.counted = p.Count != nil; err != nil || p.Source != source {
 		return position{Source: source}
 	}
 	return p
@@ -74,6 +79,7 @@ func (s *positionStore) load(source string) (p position) {
 // save waits until a changed position is committed. It fails with errStartOver if the stored one is
 // gone, as after the shovel was deleted and set again before its job was stopped.
 func (s *positionStore) save(ctx context.Context, p position) error {
+	p.Count = s.currentCount()
 	value, _ := json.Marshal(p) // numbers and strings always encode
 	if string(value) == s.stored {
 		return nil
@@ -89,7 +95,7 @@ func (s *positionStore) save(ctx context.Context, p position) error {
 		return fmt.Errorf("store the shovel's position: %w", err)
 	}
 	if err == nil {
-		s.stored = string(value)
+		s.stored, s.counted = string(value), p.Count != nil
 	}
 	return nil
 }

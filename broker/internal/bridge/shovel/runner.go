@@ -216,8 +216,8 @@ func (r *Runner) start(p fsm.ParameterInfo, m *Managed, watch broker.ParameterWa
 		status: &tracker{kind: kind, status: status, log: r.config.Logger.With("vhost", p.Vhost.Name, label),
 			failures: &r.failures, progress: counts}}
 	if definition != nil && definition.Source.Exchange != "" {
-		j.queue = &exchangeQueue{from: &definition.Source, store: positionStore{watch: watch, parameter: &j.parameter},
-			log: j.status.log, binding: newBinding()}
+		j.queue = &exchangeQueue{from: &definition.Source, log: j.status.log, binding: newBinding(),
+			store: positionStore{watch: watch, parameter: &j.parameter, progress: counts}}
 	}
 	previous := r.jobs[k]
 	if previous != nil {
@@ -259,7 +259,8 @@ func (r *Runner) runShovel(running context.Context, j *job, definition *spec.Spe
 		s.stream = &streamReader{from: &definition.Source, store: new(positionStore), now: r.config.Broker.Now}
 	} else {
 		s.stream = newStreamReader(&definition.Source,
-			&positionStore{watch: j.watch, parameter: &j.parameter, copies: definition.Destination.StreamCursor != ""},
+			&positionStore{watch: j.watch, parameter: &j.parameter, copies: definition.Destination.StreamCursor != "",
+				progress: j.status.progress},
 			r.config.Broker.Now, j.status.log)
 	}
 	if finished = s.run(running); finished {

@@ -49,6 +49,9 @@ type shovel struct {
 
 // run forwards messages, reconnecting after failures, and reports whether it reached its limit.
 func (s *shovel) run(ctx context.Context) (finished bool) {
+	if s.spec.Source.DeleteAfter != spec.Never {
+		s.resumeCount()
+	}
 	if from := &s.spec.Source; from.DeleteAfter == spec.AfterCount {
 		s.status.progress.setLimit(from.Count)
 	}

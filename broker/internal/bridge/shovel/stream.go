@@ -209,7 +209,8 @@ func (r *streamReader) save(ctx context.Context) error {
 	p := r.position
 	if r.copies() {
 		p.Next, p.Digest, p.Read = r.first, 0, 0
-		if r.store.stored == "" && !p.Plain && p.Number == 0 && p.Since == 0 && (p.Next == nil || *p.Next == 0) {
+		if r.store.stored == "" && !p.Plain && p.Number == 0 && p.Since == 0 && (p.Next == nil || *p.Next == 0) &&
+			r.store.currentCount() == nil {
 			return nil // the definition and the cursor say as much
 		}
 	}

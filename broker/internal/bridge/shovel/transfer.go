@@ -86,7 +86,10 @@ func (t *transfer) prepare() (err error) {
 	} else if from.DeleteAfter == spec.AfterQueueLength {
 		t.progress.setLimit(t.progress.acked.Load() + ready)
 	}
-	return t.stream.begin(t.running)
+	if err := t.stream.begin(t.running); err != nil {
+		return err
+	}
+	return t.saveCount()
 }
 
 func sourceError(err error) error {
@@ -309,7 +312,7 @@ func (t *transfer) ack(n int) error {
 		t.progress.dropped.Add(uint64(dropped))
 	}
 	t.progress.pending.Add(-int64(n))
-	return nil
+	return t.saveCount()
 }
 
 // progress counts a shovel's messages. It survives reconnections and restarts.

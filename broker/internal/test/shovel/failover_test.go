@@ -110,3 +110,27 @@ func TestAlarmHoldsMessagesAtTheSource(t *testing.T) {
 		c.Broker.Watermarks = broker.Watermarks{MemoryUsed: used.Load, MaxMemory: 1 << 30}
 	})
 }
+
+func TestNewLeaderMovesOnlyTheRestOfACount(t *testing.T) {
+	for _, limit := range []string{"20", `"queue-length"`} {
+		t.Run(limit, func(t *testing.T) {
+			onRoutes(t, []string{local, pull}, func(t *testing.T, r *route) {
+				r.home.AwaitFeatureLevel()
+				declare(t, r.to, "out", amqp091.Map{"x-max-length": 12, "x-overflow": "reject-publish"})
+				r.from.Fill("in", numbers(0, 20)...)
+				r.start(`"reconnect-delay":0.1,"src-prefetch-count":1,"src-delete-after":` + limit)
+				r.home.awaitStatus(status{State: "running", Flow: "flow", Forwarded: 12})
+				for _, body := range numbers(20, 40) {
+					r.from.Put("", "in", body)
+				}
+				advance(time.Second)
+				r.home.crash(r.home.Leader())
+				r.reconnect()
+				r.to.Call(&amqp091.QueueDelete{Queue: "out"})
+				r.home.awaitStatus(status{State: "finished"})
+				expectQueue(t, r.to, "out", numbers(12, 20))
+				expectQueue(t, r.source.channel(), "in", numbers(20, 40))
+			})
+		})
+	}
+}
