@@ -31,7 +31,6 @@ func errRestoring() error {
 
 // RestoreOptions modifies a restore.
 type RestoreOptions struct {
-	HoldLinks     bool // see RestoreHoldingLinks
 	Replace       bool // see fsm.BeginRestore
 	ContinueClock bool // see fsm.FinishRestore
 }
@@ -46,6 +45,8 @@ type Restored struct {
 	RemovalTime int64
 	// DiscardedTrash is the number of messages that were in the cluster's own trash.
 	DiscardedTrash uint64
+	// Links lists the shovels and federation upstreams, all of which are held until ReleaseLinks.
+	Links []fsm.ShovelInfo
 }
 
 // CheckRestore returns the error that Restore would give before it reads anything.
@@ -71,9 +72,6 @@ func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity, o Restore
 			return nil, err
 		}
 	}
-	if r := b.machine.CheckFeatureLevel(fsm.FinishRestore{HoldLinks: true}); o.HoldLinks && r.Code != fsm.OK {
-		return nil, errorf(r.Code, "%s, or restore without holding shovels and federation links", r.Message)
-	}
 	if err := resultError(b.machine.CheckFeatureLevel(fsm.FinishRestore{ContinueClock: o.ContinueClock})); err != nil {
 		return nil, err
 	}
@@ -82,7 +80,8 @@ func (b *Broker) permitRestore(ctx context.Context, id *auth.Identity, o Restore
 
 // Restore loads the output of another cluster's fsm.Machine.Export into this cluster, which must be
 // empty (see fsm.Machine.CheckRestore), for an administrator. It closes all client connections and
-// refuses new ones until it returns. Nothing takes effect before export has returned io.EOF.
+// refuses new ones until it returns. Nothing takes effect before export has returned io.EOF. If the
+// export has shovels or federation upstreams, no link runs until ReleaseLinks.
 //
 // After an error the cluster is unchanged, unless the code is LeadershipLost. An error from export
 // is returned wrapped. If ctx ends or export blocks for a minute, the restore is aborted at once,
@@ -97,7 +96,8 @@ func (b *Broker) restore(ctx context.Context, id *auth.Identity, client Client, 
 	defer func() {
 		b.control.audit.Action("cluster.restore", actorOf(id, client), err,
 			slog.String("from_cluster", s.Summary.Cluster), slog.Uint64("index", s.Summary.Index),
-			slog.Bool("hold_links", o.HoldLinks), slog.Bool("replace", o.Replace), slog.Bool("continue_clock", o.ContinueClock))
+			slog.Bool("hold_links", s.Summary.Links > 0), slog.Bool("replace", o.Replace),
+			slog.Bool("continue_clock", o.ContinueClock))
 	}()
 	l, err := b.permitRestore(ctx, id, o)
 	if err != nil {
@@ -110,6 +110,10 @@ func (b *Broker) restore(ctx context.Context, id *auth.Identity, client Client, 
 		return s, exportError(err)
 	}
 	s.Summary = x.Summary
+	finish := fsm.FinishRestore{DefaultUser: b.defaultUserOf(id), HoldLinks: x.Summary.Links > 0, ContinueClock: o.ContinueClock}
+	if r := b.machine.CheckFeatureLevel(finish); r.Code != fsm.OK {
+		return s, errorf(r.Code, "%s, so that the backup's shovels and federation links can be held", r.Message)
+	}
 	if err := b.checkRestoreSpace(x.FileBytes); err != nil {
 		return s, err
 	}
@@ -135,7 +139,7 @@ func (b *Broker) restore(ctx context.Context, id *auth.Identity, client Client, 
 	if running := stop(); err != nil || !running {
 		err = explainAbort(ctx, err)
 	} else {
-		err = r.finish(fsm.FinishRestore{DefaultUser: b.defaultUserOf(id), HoldLinks: o.HoldLinks, ContinueClock: o.ContinueClock})
+		err = r.finish(finish)
 	}
 	if err != nil {
 		b.log.Warn("restore failed", "error", err)
@@ -144,9 +148,10 @@ func (b *Broker) restore(ctx context.Context, id *auth.Identity, client Client, 
 	// Only the next leadership removes the expired messages.
 	s.Expired, s.Held = b.machine.CountExpired(b.machine.Clock()), b.machine.FeatureLevel() >= fsm.LevelHold
 	s.Removals, s.RemovalTime = l.duties.ReportHold()
+	s.Links = append(b.machine.Shovels(""), b.machine.Upstreams("")...)
 	b.log.Info("restore finished", "queues", x.Summary.Queues-x.Summary.ExclusiveQueues,
 		"messages", x.Summary.Messages-x.Summary.ExclusiveMessages, "users", x.Summary.Users, "expired", s.Expired,
-		"exclusive_messages", x.Summary.ExclusiveMessages, "discarded_trash", s.DiscardedTrash)
+		"exclusive_messages", x.Summary.ExclusiveMessages, "discarded_trash", s.DiscardedTrash, "held_links", len(s.Links))
 	return s, nil
 }
 
@@ -159,19 +164,6 @@ func (b *Broker) CheckRestoreWith(as *Inspection, client Client, o RestoreOption
 func (b *Broker) RestoreWith(ctx context.Context, as *Inspection, client Client, export io.Reader,
 	o RestoreOptions) (Restored, error) {
 	return b.restore(ctx, as.identity, client, export, o)
-}
-
-// CheckRestoreHoldingLinks is CheckRestore for RestoreHoldingLinks.
-func (b *Broker) CheckRestoreHoldingLinks(as *Inspection, client Client) error {
-	return b.checkRestore(as.identity, client, RestoreOptions{HoldLinks: true})
-}
-
-// RestoreHoldingLinks is Restore for the user of an Inspection. If the export has shovels or federation
-// upstreams, no link runs until ReleaseLinks.
-func (b *Broker) RestoreHoldingLinks(ctx context.Context, as *Inspection, client Client,
-	export io.Reader) (fsm.ExportSummary, error) {
-	r, err := b.RestoreWith(ctx, as, client, export, RestoreOptions{HoldLinks: true})
-	return r.Summary, err
 }
 
 // ReleaseLinks starts the shovels and federation links that a restore or recovery has held, if the

@@ -72,23 +72,20 @@ func fileResponse(name string) *downloadResponse {
 
 // checkRestore responds with status 204 if the cluster would accept a restore.
 func (c *call) checkRestore() error {
-	o, err := c.permitRestore()
-	if err != nil {
+	if _, err := c.permitRestore(); err != nil {
 		return err
 	}
-	if o.HoldLinks { // earlier releases ignore the query
-		c.w.Header().Set("Warren-Hold-Links", "true")
-	}
+	c.w.Header().Set("Warren-Hold-Links", "true") // the commands of 0.6.0 require it
 	return c.done(http.StatusNoContent)
 }
 
+// restoreOptions includes hold-links, which has no effect: every restore holds them.
 var restoreOptions = options{flags: []string{"hold-links", "replace", "continue-clock"}}
 
 // permitRestore returns the options of the restore, or fails if the cluster would refuse it.
 func (c *call) permitRestore() (broker.RestoreOptions, error) {
 	query := c.r.URL.Query()
-	o := broker.RestoreOptions{HoldLinks: queryFlag(query, "hold-links"), Replace: queryFlag(query, "replace"),
-		ContinueClock: queryFlag(query, "continue-clock")}
+	o := broker.RestoreOptions{Replace: queryFlag(query, "replace"), ContinueClock: queryFlag(query, "continue-clock")}
 	if err := c.Broker.CheckRestoreWith(c.inspection, c.client(), o); err != nil {
 		return o, restoreError(err)
 	}
@@ -107,7 +104,8 @@ type restored struct {
 	Index          uint64       `json:"index"`
 	Queues         int          `json:"queues"`
 	Messages       uint64       `json:"messages"`
-	HeldLinks      int          `json:"held_links"` // shovels and federation upstreams
+	HeldLinks      int          `json:"held_links"`      // shovels and federation upstreams
+	Links          []heldLink   `json:"links,omitempty"` // at most maxListed of them
 	Expired        int          `json:"expired"`
 	Hold           *restoreHold `json:"hold,omitempty"`
 	Exclusive      uint64       `json:"exclusive_messages,omitempty"` // dropped with their queues, and not in Messages
@@ -120,10 +118,16 @@ type restoreHold struct {
 	Until    time.Time `json:"until,omitzero"`
 	Objects  int       `json:"objects"`
 	Messages uint64    `json:"messages"`
-	Removals []removal `json:"removals"` // at most maxRemovals
+	Removals []removal `json:"removals"` // at most maxListed
 }
 
-const maxRemovals = 100
+const maxListed = 100
+
+type heldLink struct {
+	Component string `json:"component"`
+	Vhost     string `json:"vhost"`
+	Name      string `json:"name"`
+}
 
 type removal struct {
 	Kind     string `json:"kind"`
@@ -132,12 +136,13 @@ type removal struct {
 	Messages uint64 `json:"messages"`
 }
 
-func describeRestore(r broker.Restored, o broker.RestoreOptions) restored {
+func describeRestore(r broker.Restored) restored {
 	s := &r.Summary
 	response := restored{Index: s.Index, Queues: s.Queues - s.ExclusiveQueues, Messages: s.Messages - s.ExclusiveMessages,
 		Exclusive: s.ExclusiveMessages, Expired: r.Expired, Trashed: s.TrashedMessages, DiscardedTrash: r.DiscardedTrash}
-	if o.HoldLinks || r.Summary.LinksHeld {
-		response.HeldLinks = r.Summary.Links
+	response.HeldLinks = len(r.Links)
+	for _, p := range r.Links[:min(len(r.Links), maxListed)] {
+		response.Links = append(response.Links, heldLink{p.Component, p.Vhost.Name, p.Name})
 	}
 	hold := restoreHold{Objects: len(r.Removals), Removals: []removal{}}
 	if r.RemovalTime != 0 {
@@ -145,7 +150,7 @@ func describeRestore(r broker.Restored, o broker.RestoreOptions) restored {
 	}
 	for n, x := range r.Removals {
 		hold.Messages += x.Messages
-		if n < maxRemovals {
+		if n < maxListed {
 			hold.Removals = append(hold.Removals, removal(x))
 		}
 	}
@@ -185,7 +190,7 @@ func (c *call) load(upload io.Reader) error {
 	result, err := c.Broker.RestoreWith(c.ctx, c.inspection, c.client(), file, o)
 	switch {
 	case err == nil:
-		return c.ok(describeRestore(result, o))
+		return c.ok(describeRestore(result))
 	case file.Err() != nil:
 		return badRequest("%v", file.Err())
 	}

@@ -197,7 +197,7 @@ func restoreUnderFault(t *testing.T, seed uint64, export []byte, f restoreFault)
 		b := c.Server(leader).Broker()
 		as, err := b.Inspect(t.Context())
 		if err == nil {
-			_, err = b.RestoreHoldingLinks(t.Context(), as, broker.Client{}, r)
+			_, err = b.RestoreWith(t.Context(), as, broker.Client{}, r, broker.RestoreOptions{})
 		}
 		return err
 	}

@@ -135,11 +135,12 @@ func TestFailedBackupKeepsTheEarlierFile(t *testing.T) {
 }
 
 func TestRestoreWithoutAResponseHasAnUnknownOutcome(t *testing.T) {
-	node := fakeNode(t, func(_ http.ResponseWriter, r *http.Request) {
+	node := fakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
 			io.Copy(io.Discard, r.Body)
 			panic(http.ErrAbortHandler)
 		}
+		io.WriteString(w, "[]")
 	})
 	failsWith(t, "outcome of the restore is unknown", "restore", "--from", backupFixture, "--http", node, "--quiet")
 }

@@ -24,12 +24,13 @@ type restoreCommand struct {
 	Until          string `nonempty:"" placeholder:"TIME" help:"Point of an archive to restore: a time with its zone, such as 2027-01-31T14:05:00Z, @UNIX_SECONDS, '10 minutes ago', or a log index (default: the newest)."`
 	Queue          string `nonempty:"" placeholder:"NAME" help:"Restore only the messages of this queue of --vhost, into a cluster that may be in use. Needs --into."`
 	Into           string `nonempty:"" placeholder:"NAME" help:"Queue to create for the messages of --queue."`
-	HoldLinks      bool   `help:"Keep restored shovels and federation links stopped until warren links release. Those of an archive are always held."`
+	HoldLinks      bool   `hidden:"" help:"No effect: a restore always holds shovels and federation links."`
 	Replace        bool   `help:"Replace the queues and other definitions of a cluster that is not empty, provided that it holds no messages."`
 	ContinueClock  bool   `help:"Continue TTLs, delays and stream retention from the restored point, instead of counting the time since then."`
 	Standby        bool   `help:"Keep replaying an archive, and restore it when --promote-file appears."`
 	PromoteFile    string `nonempty:"" placeholder:"FILE" help:"File whose creation makes --standby restore the archive."`
 	AcceptMismatch bool   `help:"Restore an archive even if the replayed state's hash differs from the cluster's."`
+	Yes            bool   `help:"Do not ask before the restore discards the messages in the trash of the cluster."`
 	replayFlags
 	standbyFlags
 }
@@ -44,8 +45,6 @@ func (c *restoreCommand) check(command *kong.Context) error {
 		return usageErrorf("--metrics-addr needs --standby")
 	case c.Standby && c.Queue+c.Until != "":
 		return usageErrorf("--standby restores the whole cluster at the newest point: omit --queue and --until")
-	case c.Queue != "" && c.HoldLinks:
-		return usageErrorf("--queue restores no shovels or federation links: omit --hold-links")
 	case c.Queue != "" && (c.Replace || c.ContinueClock):
 		return usageErrorf("--queue creates a new queue, whose messages do not expire: omit --replace and --continue-clock")
 	case c.Queue != "":
@@ -109,7 +108,7 @@ func (c *restoreCommand) restoreFile(ctx context.Context, in *backupInput, std S
 	}
 	h := head.Header
 	file = io.MultiReader(&start, file)
-	api, err := c.checkTarget(ctx, c.HoldLinks)
+	api, err := c.checkTarget(ctx, std)
 	if err != nil {
 		return err
 	}
@@ -122,29 +121,31 @@ func (c *restoreCommand) restoreFile(ctx context.Context, in *backupInput, std S
 		}
 	}
 	shown := newProgress(messages, "restoring")
-	restored, err := api.Restore(ctx, shown.track(file, h.ExportBytes), c.options(c.HoldLinks))
+	restored, err := api.Restore(ctx, shown.track(file, h.ExportBytes), c.options())
 	if _ = shown.Close(); err != nil {
 		return err
 	}
 	_ = printLine(messages, "restored %s: index %d of cluster %s, messages %d", in.name, h.Index, h.Cluster, restored.Messages)
-	noteHeldLinks(messages, restored)
+	noteHeldLinks(std.Err, restored)
 	noteRemovals(std.Err, restored)
 	return nil
 }
 
-func (c *restoreCommand) options(holdLinks bool) adminapi.RestoreOptions {
-	return adminapi.RestoreOptions{HoldLinks: holdLinks, Replace: c.Replace, ContinueClock: c.ContinueClock}
+func (c *restoreCommand) options() adminapi.RestoreOptions {
+	return adminapi.RestoreOptions{Replace: c.Replace, ContinueClock: c.ContinueClock}
 }
 
 // checkTarget returns a client of the cluster, unless that would refuse the restore.
-func (c *restoreCommand) checkTarget(ctx context.Context, holdLinks bool) (*adminapi.Client, error) {
+func (c *restoreCommand) checkTarget(ctx context.Context, std Streams) (*adminapi.Client, error) {
 	api, err := c.admin(ctx)
 	if err != nil {
 		return nil, err
 	} else if c.Queue == "" {
-		err = api.CheckRestore(ctx, c.options(holdLinks))
+		err = api.CheckRestore(ctx, c.options())
 		if c.Standby && strings.HasSuffix(fmt.Sprint(err), "--replace to replace these objects with those of the backup") {
 			err = fmt.Errorf("%w; to promote a running standby, write --replace into its promote file", err)
+		} else if err == nil {
+			err = c.confirmTrash(ctx, api, std)
 		}
 		return api, err
 	}
@@ -156,13 +157,45 @@ func (c *restoreCommand) checkTarget(ctx context.Context, holdLinks bool) (*admi
 	return api, err
 }
 
+// confirmTrash asks once before the backup's trash replaces messages in the cluster's own. A standby runs
+// unattended, and only warns afterwards.
+func (c *restoreCommand) confirmTrash(ctx context.Context, api *adminapi.Client, std Streams) error {
+	if c.Yes || c.Standby {
+		return nil
+	}
+	var entries []struct{ Messages uint64 }
+	if err := api.Get(ctx, adminapi.Path("trash"), &entries); err != nil {
+		return err
+	}
+	var messages uint64
+	for _, e := range entries {
+		messages += e.Messages
+	}
+	if messages == 0 {
+		return nil
+	}
+	effect := fmt.Sprintf("discards the %d messages in this cluster's trash", messages)
+	if keyboard(std.In) == nil || c.From == standardStream {
+		return usageErrorf("nothing was restored: a restore %s; add --yes to accept that", effect)
+	}
+	c.Yes = true
+	return confirm(ctx, std.In, std.Err, "The restore "+effect+". Do you want to continue?")
+}
+
 func (c *restoreCommand) findDestination(ctx context.Context, api *adminapi.Client) error {
 	return api.Get(ctx, adminapi.Path("queues", c.Vhost, c.Into), nil)
 }
 
+// noteHeldLinks names the shovels and upstreams that do not run. --quiet does not hide it.
 func noteHeldLinks(w io.Writer, r adminapi.Restored) {
 	if r.HeldLinks > 0 {
 		_ = printLine(w, "shovels and federation upstreams that are held: %d; start them with warren links release", r.HeldLinks)
+	}
+	for _, l := range r.Links {
+		_ = printLine(w, "  %s %q in vhost %q", l.Component, l.Name, l.Vhost)
+	}
+	if more := r.HeldLinks - len(r.Links); more > 0 && len(r.Links) > 0 {
+		_ = printLine(w, "  and %d more", more)
 	}
 }
 

@@ -22,7 +22,7 @@ func (c *restoreCommand) prepareReplay(ctx context.Context, std Streams) (*archi
 		return nil, err
 	}
 	reader.AcceptMismatch = c.AcceptMismatch
-	_, err = c.checkTarget(ctx, false)
+	_, err = c.checkTarget(ctx, std)
 	return reader, err
 }
 
@@ -58,13 +58,13 @@ func (c *restoreCommand) sendState(ctx context.Context, state *archive.State, st
 	if c.Queue != "" {
 		return c.sendQueue(ctx, state, std, std.Err)
 	}
-	api, err := c.checkTarget(ctx, state.HasLinks())
+	api, err := c.checkTarget(ctx, std)
 	if err != nil {
 		return err
 	}
 	restored, err := uploadWritten(
 		func(w io.Writer) error { return state.WriteBackup(w, progressOn(c.messages(std))) },
-		func(r io.Reader) (adminapi.Restored, error) { return api.Restore(ctx, r, c.options(state.HasLinks())) })
+		func(r io.Reader) (adminapi.Restored, error) { return api.Restore(ctx, r, c.options()) })
 	if err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (c *restoreCommand) sendQueue(ctx context.Context, state *archive.State, st
 	if err != nil {
 		return err
 	}
-	api, err := c.checkTarget(ctx, false)
+	api, err := c.checkTarget(ctx, std)
 	if err != nil {
 		return err
 	}

@@ -24,13 +24,26 @@ func TestRestoreSaysWhatItReplacesRemovesAndLeavesOut(t *testing.T) {
 	failsWith(t, "not empty (messages: 2)", restore("--replace")...)
 	warren(t, "", on("purge q")...)
 	failsWith(t, "holds no messages: add --replace", restore()...)
-	succeedsWith(t, "queue q in vhost /: messages 2", restore("--replace", "--continue-clock")...)
+	failsWith(t, "discards the 2 messages in this cluster's trash", restore("--replace")...)
+	succeedsWith(t, "queue q in vhost /: messages 2", restore("--replace", "--continue-clock", "--yes")...)
 
 	warren(t, "", on("publish --body a --count 3 --header x-delay=1h", "", "q")...)
 	warren(t, "", on("publish --body a --header x-delay=1h", "", "other")...)
 	warren(t, "", on("backup --to", path)...)
 	failsWith(t, "omit --replace", restore("--queue", "q", "--into", "new", "--replace")...)
 	succeedsWith(t, "3 delayed messages were left out", restore("--queue", "q", "--into", "new")...)
+}
+
+func TestRestoreOfAFileHoldsAndNamesShovels(t *testing.T) {
+	nodeWithQueue(t)
+	path := filepath.Join(t.TempDir(), "backup")
+	warren(t, "", "shovels", "set", "mover", "src-queue=q", "dest-queue=out")
+	warren(t, "", "backup", "--to", path)
+
+	target := " --timeout 1m --servers " + startNode(t, anyPorts(t.TempDir())...).native
+	expectOutput(t, "restore --quiet --from "+path+target, 0, `shovel "mover" in vhost "/"`)
+	expectOutput(t, "shovels list"+target, 0, "warren links release")
+	expectOutput(t, "links release"+target, 0, "released")
 }
 
 func TestPromotionReplacesAClusterWithoutMessages(t *testing.T) {

@@ -5,7 +5,10 @@ import (
 	"time"
 )
 
-const restoreHeld = "/api/restore?hold-links=true"
+const (
+	restoreHeld = "/api/restore?hold-links=true"
+	localShovel = `{"value": {"src-uri": "amqp:///v", "src-queue": "from", "dest-uri": "amqp:///v", "dest-queue": "to"}}`
+)
 
 func (s *site) empty() {
 	s.api.Must("DELETE", "/api/global-parameters/cluster_name", "")
@@ -17,8 +20,7 @@ func TestRestoreHoldsLinksUntilTheyAreReleased(t *testing.T) {
 		up, down := w.site("up"), w.site("down")
 		down.subscribe("a")
 		down.federate(up)
-		down.api.Must("PUT", "/api/parameters/shovel/v/s",
-			`{"value": {"src-uri": "amqp:///v", "src-queue": "from", "dest-uri": "amqp:///v", "dest-queue": "to"}}`)
+		down.api.Must("PUT", "/api/parameters/shovel/v/s", localShovel)
 		backup := down.api.Must("GET", "/api/backup", "").Body
 		down.disconnect(up)
 		down.empty()
@@ -31,7 +33,8 @@ func TestRestoreHoldsLinksUntilTheyAreReleased(t *testing.T) {
 		if r := down.api.Must("GET", restoreHeld, ""); r.Header.Get("Warren-Hold-Links") != "true" {
 			t.Errorf("the check has the headers %v", r.Header)
 		}
-		down.api.Expect("POST", restoreHeld, backup, 200, `"held_links":2`)
+		down.api.Expect("POST", "/api/restore", backup, 200,
+			`"held_links":2,"links":[{"component":"shovel","vhost":"v","name":"s"},{"component":"federation-upstream",`)
 		down.restartLeader()
 		down.awaitLinks("warren links release")
 		down.api.Expect("DELETE", "/api/shovels/vhost/v/s/restart", "", 400, "warren links release")
@@ -64,9 +67,11 @@ func TestRestoreWithoutAHold(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		old, current := w.site("old", beforeFederation), w.site("current")
 		backup := old.api.Must("GET", "/api/backup", "").Body
+		old.api.Must("PUT", "/api/parameters/shovel/v/s", localShovel)
+		withShovel := old.api.Must("GET", "/api/backup", "").Body
 		old.empty()
-		old.api.Expect("GET", restoreHeld, "", 409, "needs feature level 18")
-		old.api.Expect("POST", restoreHeld, backup, 409, "needs feature level 18")
+		old.api.Expect("POST", "/api/restore", withShovel, 409, "needs feature level 18")
+		old.api.Expect("POST", "/api/restore", backup, 200, `"held_links":0`)
 		old.api.Expect("DELETE", "/api/link-hold", "", 404, "")
 
 		current.empty()

@@ -110,6 +110,7 @@ func TestRestoredClusterWithTheDefaultNameTakesOver(t *testing.T) {
 		restored.api.Must("DELETE", "/api/global-parameters/cluster_name", "")
 		restored.api.Must("DELETE", "/api/vhosts/v", "")
 		restored.api.Must("POST", "/api/restore", down.api.Do("GET", "/api/backup", "").Body)
+		restored.api.Must("DELETE", "/api/link-hold", "")
 		restored.connect()
 		restored.awaitLinks("take-over")
 		restored.awaitProblem("--take-over", true)

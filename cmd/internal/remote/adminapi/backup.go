@@ -91,11 +91,7 @@ func (c *Client) CheckRestore(ctx context.Context, o RestoreOptions) error {
 		if err != nil {
 			return err
 		}
-		defer response.Body.Close()
-		if o.HoldLinks && response.Header.Get("Warren-Hold-Links") != "true" {
-			return errors.New("the cluster cannot hold shovels and federation links: upgrade every node")
-		}
-		return nil
+		return response.Body.Close()
 	})
 	if err != nil {
 		return c.explain(err)
@@ -104,11 +100,11 @@ func (c *Client) CheckRestore(ctx context.Context, o RestoreOptions) error {
 }
 
 // RestoreOptions holds the query parameters of a restore.
-type RestoreOptions struct{ HoldLinks, Replace, ContinueClock bool }
+type RestoreOptions struct{ Replace, ContinueClock bool }
 
 func (o RestoreOptions) path() string {
-	query := url.Values{}
-	for name, set := range map[string]bool{"hold-links": o.HoldLinks, "replace": o.Replace, "continue-clock": o.ContinueClock} {
+	query := url.Values{"hold-links": {"true"}} // a leader of 0.6.0 would otherwise start them
+	for name, set := range map[string]bool{"replace": o.Replace, "continue-clock": o.ContinueClock} {
 		if set { // earlier releases refuse the parameters that they do not know
 			query.Set(name, "true")
 		}
@@ -125,6 +121,8 @@ type Restored struct {
 	Exclusive uint64 `json:"exclusive_messages"` // dropped with their queues, and not in Messages
 
 	DiscardedTrash uint64 `json:"discarded_trash"` // messages that were in the cluster's own trash
+
+	Links []struct{ Component, Vhost, Name string } // the first of the HeldLinks
 }
 
 // Hold describes what the end of a restore's hold removes. Removals lists the largest of the

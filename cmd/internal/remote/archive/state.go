@@ -149,12 +149,6 @@ func (s *State) Point() (p Point) {
 // Expired counts the messages whose TTL has ended by now.
 func (s *State) Expired() int { return s.replay.Expired(time.Now().UnixMilli()) }
 
-// HasLinks reports whether there are shovels or federation upstreams.
-func (s *State) HasLinks() bool {
-	m := s.replay.Machine()
-	return len(m.Shovels(""))+len(m.Upstreams("")) > 0
-}
-
 // WriteBackup writes the state as a backup file.
 func (s *State) WriteBackup(to io.Writer, progress Progress) error {
 	var file *backupfile.Writer

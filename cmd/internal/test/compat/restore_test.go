@@ -16,6 +16,7 @@ import (
 
 	"github.com/warrenmq/warren/cmd/internal/remote/archive"
 	"github.com/warrenmq/warren/cmd/internal/remote/objstore"
+	"github.com/warrenmq/warren/cmd/internal/test/proctest"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -161,14 +162,19 @@ func testRestore(t *testing.T, backup []byte, r record, level uint16) {
 	}
 }
 
+// restore loads a backup, and releases its links.
 func (n *node) restore(t *testing.T, file io.Reader) {
 	transport := &http.Transport{DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, address string) (net.Conn, error) { return n.endpoint.dial(ctx, address) }}
-	response, err := (&http.Client{Transport: transport}).Post("http://guest:guest@"+n.HTTPAddr()+"/api/restore",
-		"application/octet-stream", file)
+	client, api := &http.Client{Transport: transport}, "http://guest:guest@"+n.HTTPAddr()+"/api/"
+	response, err := client.Post(api+"restore", "application/octet-stream", file)
 	check(t, err)
 	defer response.Body.Close()
 	if body, _ := io.ReadAll(response.Body); response.StatusCode != http.StatusOK {
 		t.Fatalf("restore: %s: %s", response.Status, body)
+	}
+	if n.Machine().LinksHeld() {
+		_, _, err := proctest.Request(client, "DELETE", api+"link-hold", "")
+		check(t, err)
 	}
 }
