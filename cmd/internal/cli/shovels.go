@@ -68,9 +68,9 @@ type shovelTarget struct {
 type setShovel struct {
 	shovelTarget
 	Settings    []string `arg:"" sep:"none" placeholder:"KEY=VALUE" help:"Keys of the shovel, such as src-queue=inbox dest-queue=archive. Write a table as a JSON object."`
-	SrcURI      []string `name:"src-uri" sep:"none" xor:"src" placeholder:"URI" help:"AMQP URI of the source (default: the virtual host in --vhost). Repeat it for each node. Prefer --src-uri-file for a password, since other users can see flags."`
+	SrcURI      []string `name:"src-uri" sep:"none" xor:"src" placeholder:"URI" help:"AMQP URI of the source (default: that of the existing shovel, or the virtual host in --vhost). Repeat it for each node. Prefer --src-uri-file for a password, since other users can see flags."`
 	SrcURIFile  string   `name:"src-uri-file" xor:"src" placeholder:"FILE" help:"File with one line of source URIs, separated by spaces; - is standard input."`
-	DestURI     []string `name:"dest-uri" sep:"none" xor:"dest" placeholder:"URI" help:"AMQP URI of the destination (default: the virtual host in --vhost). Repeat it for each node. Prefer --dest-uri-file for a password."`
+	DestURI     []string `name:"dest-uri" sep:"none" xor:"dest" placeholder:"URI" help:"AMQP URI of the destination (default: that of the existing shovel, or the virtual host in --vhost). Repeat it for each node. Prefer --dest-uri-file for a password."`
 	DestURIFile string   `name:"dest-uri-file" xor:"dest" placeholder:"FILE" help:"File with one line of destination URIs, separated by spaces; - is standard input."`
 }
 
@@ -83,13 +83,45 @@ func (s *setShovel) Run(ctx context.Context, std Streams) error {
 	if err != nil {
 		return err
 	}
-	here, _ := json.Marshal("amqp:///" + url.PathEscape(s.Vhost))
-	value["src-uri"], value["dest-uri"] = here, here
 	if err := cmp.Or(value.setURIs(std, "src-uri", s.SrcURI, s.SrcURIFile),
 		value.setURIs(std, "dest-uri", s.DestURI, s.DestURIFile)); err != nil {
 		return err
 	}
+	if err := s.completeURIs(ctx, value); err != nil {
+		return err
+	}
 	return s.set(ctx, std, shovelComponent, s.Name, value)
+}
+
+// completeURIs gives each end without a URI that of the existing shovel, or else the shovel's vhost. The
+// node replaces hidden passwords with the stored ones.
+func (s *setShovel) completeURIs(ctx context.Context, value parameter) error {
+	if value["src-uri"] != nil && value["dest-uri"] != nil {
+		return nil
+	}
+	s.tag = "policymaker"
+	api, err := s.admin(ctx)
+	if err != nil {
+		return err
+	}
+	var stored struct{ Value parameter }
+	path := adminapi.Path("parameters", shovelComponent, s.Vhost, s.Name) + "?hide_passwords=true"
+	if err := api.Get(ctx, path, &stored); err != nil && adminapi.Status(err) != http.StatusNotFound {
+		return err
+	}
+	for _, side := range []string{"src-", "dest-"} {
+		switch uri, protocol := side+"uri", side+"protocol"; {
+		case value[uri] != nil:
+		case stored.Value[uri] == nil:
+			value[uri], _ = json.Marshal("amqp:///" + url.PathEscape(s.Vhost))
+		default:
+			value[uri] = stored.Value[uri]
+			if value[protocol] == nil && stored.Value[protocol] != nil { // it decides whether the URI's host counts
+				value[protocol] = stored.Value[protocol]
+			}
+		}
+	}
+	return nil
 }
 
 type restartShovel struct{ shovelTarget }

@@ -37,6 +37,15 @@ func TestShovelCommands(t *testing.T) {
 	expectOutput(t, "shovels restart s", 1, `no shovel "s"`)
 }
 
+func TestShovelKeepsTheURIsThatAreOmitted(t *testing.T) {
+	nodeWithQueue(t)
+	warren(t, "", "declare", "vhost", "v")
+	expectOutput(t, "shovels set s src-queue=q dest-queue=out --src-uri amqp://guest:guest@/v", 0, `set shovel "s"`)
+	expectOutput(t, "shovels set s src-queue=q dest-queue=other", 0, `set shovel "s"`)
+	expectOutput(t, "shovels list", 0, "amqp:///v queue q")
+	expectOutput(t, "definitions export", 0, "amqp://guest:guest@/v")
+}
+
 func TestListChannels(t *testing.T) {
 	nodeWithQueue(t)
 	expectOutput(t, "list channels", 0, "UNCONFIRMED")
