@@ -2,6 +2,9 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -44,6 +47,21 @@ func TestShovelKeepsTheURIsThatAreOmitted(t *testing.T) {
 	expectOutput(t, "shovels set s src-queue=q dest-queue=other", 0, `set shovel "s"`)
 	expectOutput(t, "shovels list", 0, "amqp:///v queue q")
 	expectOutput(t, "definitions export", 0, "amqp://guest:guest@/v")
+}
+
+func TestImportAsksBeforeItTakesMessagesFromAnotherBroker(t *testing.T) {
+	nodeWithQueue(t)
+	live, file := startNode(t, anyPorts(t.TempDir())...), filepath.Join(t.TempDir(), "definitions.json")
+	must(t, os.WriteFile(file, fmt.Appendf(nil, `{"parameters": [{"vhost": "/", "component": "shovel", "name": "drain",
+		"value": {"src-uri": "amqp://guest:guest@%s", "src-queue": "orders", "dest-uri": "amqp://", "dest-queue": "q"}}]}`,
+		live.amqp), 0o600))
+	expectOutput(t, "definitions import --dry-run "+file, 0, "takes messages from amqp://"+live.amqp)
+	if out := expectOutput(t, "definitions import "+file, 2, "--yes"); !strings.Contains(out, `"drain"`) {
+		t.Errorf("got %q, want the shovel's name", out)
+	}
+	expectOutput(t, "shovels list --json", 0, "[]")
+	expectOutput(t, "definitions import --yes "+file, 0, "imported")
+	expectOutput(t, "definitions import "+file, 0, "nothing was changed")
 }
 
 func TestListChannels(t *testing.T) {

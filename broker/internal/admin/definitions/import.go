@@ -65,7 +65,7 @@ func Import(ctx context.Context, i *broker.Importer, d *Document, o Options) (re
 		}
 	}
 	return &Report{DryRun: o.DryRun, Counts: p.counts, Skipped: p.skipped.located(),
-		Warnings: p.warnings.located(), Shovels: p.shovels, setsTracing: p.setsTracing}, nil
+		Warnings: p.warnings.located(), Links: p.links.located(), Shovels: p.shovels, setsTracing: p.setsTracing}, nil
 }
 
 func audit(i *broker.Importer, vhost string, report *Report, err error) {

@@ -21,6 +21,7 @@ type planner struct {
 	accounts
 	setsTracing bool
 	shovels     map[[2]string]bool // see Report
+	links       notes              // likewise
 	defaults    broker.Defaults    // zero without a cluster
 
 	// assume makes the planner create the users and vhosts that entries refer to, so that a document
@@ -60,7 +61,7 @@ func newPlanner(ctx context.Context, d *Document, draft fsm.Draft, vhost string)
 		exported: map[uint64]map[bindingIdentity]bool{}}
 	p.vacant = vacantTies(draft)
 	p.hasher = password.NewHasher()
-	p.problems.limit, p.skipped.limit, p.warnings.limit = maxProblems, maxNotes, maxNotes
+	p.problems.limit, p.skipped.limit, p.warnings.limit, p.links.limit = maxProblems, maxNotes, maxNotes, maxNotes
 	for _, s := range sections {
 		p.counts[s.name] = new(Counts)
 	}

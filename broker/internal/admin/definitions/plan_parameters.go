@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -109,6 +110,26 @@ func (p *planner) storeParameter(e *entry, component string) {
 	if e.ok() && component == spec.Component {
 		p.shovels[[2]string{e.vhost, name}] = true
 	}
+	if source := remoteSource(component, value, e.vhost); e.ok() && source != "" && source != remoteSource(component, stored, e.vhost) {
+		p.links.add(e.note(e.at, fmt.Sprintf("the %s takes messages from %s", component, source)))
+	}
+}
+
+// remoteSource returns the first URI at which a shovel or an upstream reads from another broker, without
+// its login, or "".
+func remoteSource(component, value, vhost string) string {
+	var uris []spec.URI
+	if s, err := spec.Parse(value); err == nil && component == spec.Component {
+		uris = s.Source.URIs
+	} else if u, err := spec.ParseUpstream(value, vhost); err == nil && component == spec.UpstreamComponent {
+		uris = u.URIs
+	}
+	for _, u := range uris {
+		if !u.Local {
+			return u.String()
+		}
+	}
+	return ""
 }
 
 // checkShovelEnds skips a shovel that uses a skipped queue of this cluster, because it would declare

@@ -24,6 +24,8 @@ type Report struct {
 	Counts   map[string]*Counts `json:"counts"` // by section
 	Skipped  []Note             `json:"skipped"`
 	Warnings []Note             `json:"warnings"`
+	// Links names the shovels and upstreams that begin to take messages from another broker.
+	Links []Note `json:"links,omitempty"`
 	// Shovels holds the vhost and the name of each shovel that the import sets.
 	Shovels map[[2]string]bool `json:"-"`
 
