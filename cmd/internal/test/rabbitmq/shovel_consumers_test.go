@@ -31,6 +31,7 @@ func testShovelConsumers(t *testing.T, rabbit *broker) {
 		{"stops", testStopsDuringABacklog},
 		{"empty", testShovelOfAnEmptyAutoDeleteQueue},
 		{"exchange", testShovelFromAnExchange},
+		{"returns", testShovelToAnExchangeWithoutABinding},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			vhost := "consumers-" + test.name
@@ -208,6 +209,49 @@ func testShovelFromAnExchange(up, down *site) {
 		must(t, up.api.Get(t.Context(), adminapi.Path("queues", up.vhost), &queues))
 		return len(queues) == 0
 	})
+}
+
+// testShovelToAnExchangeWithoutABinding sends messages that differ only in their properties. RabbitMQ returns
+// every third until that has a binding.
+func testShovelToAnExchangeWithoutABinding(rabbit, warren *site) {
+	const count = 300
+	t := rabbit.t
+	rabbit.declare("out", false, nil)
+	must(t, rabbit.ch.QueueBind("out", "", "amq.headers", false, amqp.Table{"late": false}))
+	warren.declare("in", false, nil)
+	for id := range count {
+		must(t, warren.ch.Publish("", "in", false, false, amqp.Publishing{MessageId: strconv.Itoa(id),
+			Headers: amqp.Table{"late": id%3 == 2, "another": "header"}}))
+	}
+	warren.put(t, fmt.Sprintf(`{"value": {"src-uri": "amqp:///%s", "src-queue": "in", "dest-uri": "amqp://%s/%s",
+		"dest-exchange": "amq.headers"}}`, warren.vhost, rabbit.amqp, rabbit.vhost), "parameters", "shovel", warren.vhost, "s")
+	awaitStatus := func(flow string, forwarded int) {
+		await(t, "the shovel's status "+flow, func() bool {
+			var status struct {
+				Flow      string `json:"blocked_status"`
+				Forwarded int
+			}
+			must(t, warren.api.Get(t.Context(), adminapi.Path("shovels", "vhost", warren.vhost, "s"), &status))
+			return status.Flow == flow && status.Forwarded >= forwarded
+		})
+	}
+	awaitStatus("flow", 2)
+	must(t, rabbit.ch.QueueBind("out", "", "amq.headers", false, amqp.Table{"late": true}))
+	awaitStatus("running", count)
+	arrivals := map[string]int{}
+	for {
+		d, found, err := rabbit.ch.Get("out", true)
+		must(t, err)
+		if !found {
+			break
+		}
+		arrivals[d.MessageId]++
+	}
+	for id := range count {
+		if n := arrivals[strconv.Itoa(id)]; n != 1 {
+			t.Errorf("message %d arrived %d times, want once", id, n)
+		}
+	}
 }
 
 func (s *site) declare(queue string, autoDelete bool, arguments amqp.Table) {
