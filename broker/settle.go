@@ -75,6 +75,8 @@ func releasesCreditEarly(kind fsm.SettleKind) bool { return !kind.Requeues() }
 // allowedKind returns kind, or the most similar one that the feature level allows.
 func (ch *Channel) allowedKind(kind fsm.SettleKind) fsm.SettleKind {
 	switch level := ch.session.machine.FeatureLevel; {
+	case kind == fsm.Undeliverable && level() < fsm.LevelFullTrash:
+		return fsm.Acknowledge
 	case kind != fsm.Unseen || level() >= fsm.LevelClients:
 		return kind
 	case level() >= fsm.LevelRequeue:

@@ -114,17 +114,35 @@ func (s *localSource) get(ctx context.Context, queue string, _ int) (taken, left
 
 // ack waits until the acknowledgements are committed, so that a failover repeats only the messages
 // that are in flight.
-func (s *localSource) ack(ctx context.Context, tags []uint64, _ map[uint64]bool) error {
-	var ranges []broker.Range
+func (s *localSource) ack(ctx context.Context, tags []uint64, dropped map[uint64]bool) error {
+	var stored, undeliverable []broker.Range
 	for _, tag := range tags {
-		if last := len(ranges) - 1; last >= 0 && ranges[last].To+1 == tag {
-			ranges[last].To = tag
+		if dropped[tag] {
+			undeliverable = appendTag(undeliverable, tag)
 		} else {
-			ranges = append(ranges, broker.Range{From: tag, To: tag})
+			stored = appendTag(stored, tag)
 		}
 	}
+	if err := s.settle(ctx, fsm.Acknowledge, stored); err != nil {
+		return err
+	}
+	return s.settle(ctx, fsm.Undeliverable, undeliverable)
+}
+
+func appendTag(ranges []broker.Range, tag uint64) []broker.Range {
+	if last := len(ranges) - 1; last >= 0 && ranges[last].To+1 == tag {
+		ranges[last].To = tag
+		return ranges
+	}
+	return append(ranges, broker.Range{From: tag, To: tag})
+}
+
+func (s *localSource) settle(ctx context.Context, kind fsm.SettleKind, ranges []broker.Range) error {
+	if len(ranges) == 0 {
+		return nil
+	}
 	done := make(chan fsm.Result, 1)
-	s.channel.Settle(fsm.Acknowledge, ranges, func(r fsm.Result, _ []broker.Range) { done <- r })
+	s.channel.Settle(kind, ranges, func(r fsm.Result, _ []broker.Range) { done <- r })
 	select {
 	case r := <-done:
 		// The inbox may hold the last copies of a deleted queue's messages, so forwarding continues.

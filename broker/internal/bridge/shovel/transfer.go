@@ -291,7 +291,9 @@ func (t *transfer) ack(n int) error {
 		return nil
 	}
 	err := t.stream.ack(t.draining, t.withheld[:n])
-	if err == nil {
+	if err == nil && t.stream.isStream { // it keeps its messages
+		err = t.source.ack(t.draining, t.withheld[:n], nil)
+	} else if err == nil {
 		err = t.source.ack(t.draining, t.withheld[:n], t.dropped)
 	}
 	if err != nil {

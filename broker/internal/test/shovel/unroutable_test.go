@@ -1,6 +1,7 @@
 package shovel_test
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -94,6 +95,28 @@ func TestDroppedMessagesAreCounted(t *testing.T) {
 		r.home.api.Must("DELETE", parameterPath, "")
 		r.home.awaitStatus(status{State: "deleted"})
 		r.from.ExpectDepth("in", 0)
+	})
+}
+
+func TestDroppedMessagesOfALocalQueueGoToTheTrash(t *testing.T) {
+	onRoutes(t, []string{local, localPoll, push}, func(t *testing.T, r *route) {
+		r.home.AwaitFeatureLevel()
+		r.to.Bind(r.to.Queue("out"), "amq.headers", "", amqp091.Map{"keep": true})
+		for i, body := range numbers(0, 20) {
+			r.from.PutWith("", "in", body, amqp091.Properties{Headers: amqp091.Map{"keep": i%10 < 5}})
+		}
+		r.define(`"src-queue":"in","dest-exchange":"amq.headers","dest-unroutable":"drop"`)
+		r.home.awaitStatus(status{State: "running", Forwarded: 10, Dropped: 10})
+		r.home.api.Must("DELETE", parameterPath, "")
+		r.home.awaitStatus(status{State: "deleted"})
+
+		trash := r.home.Leader().Machine().Trash()
+		if len(trash) != 1 || trash[0].Reason != "shovel_unroutable" {
+			t.Fatalf("got the trash %+v, want one entry with the reason shovel_unroutable", trash)
+		}
+		r.home.api.Must("POST", fmt.Sprintf("/api/trash/%%2F/%d/restore", trash[0].ID), "{}")
+		expectQueue(t, r.from, "in", slices.Concat(numbers(5, 10), numbers(15, 20)))
+		expectQueue(t, r.to, "out", slices.Concat(numbers(0, 5), numbers(10, 15)))
 	})
 }
 
