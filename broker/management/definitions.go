@@ -79,14 +79,13 @@ func (c *call) export(importer *broker.Importer, vhost string) (*definitions.Exp
 			lost[name] = definitions.LostAccess{Stopped: s.StopCause, URI: shovel.LostURI(&s)}
 		}
 	}
-	origin := definitions.Origin{RabbitVersion: compatibleVersion, Version: c.Version, Shovels: lost}
 	if watch := c.Broker.WatchParameters(); watch.State() != nil {
-		origin.RabbitMQDefaults = watch.State().HasRabbitMQDefaults()
 		for _, p := range watch.State().Upstreams("") {
 			stopped, uri := shovel.UpstreamAccess(watch, &p)
 			lost[definitions.ShovelName{Vhost: p.Vhost.Number, Name: p.Name, Upstream: true}] = definitions.LostAccess{Stopped: stopped, URI: uri}
 		}
 	}
+	origin := definitions.Origin{RabbitVersion: compatibleVersion, Version: c.Version, Shovels: lost}
 	return definitions.Export(importer, vhost, origin)
 }
 

@@ -82,10 +82,14 @@ func (c *call) matchingParameters() ([]object, error) {
 // listedValue returns a parameter's value. Only administrators, who can also export them, see the
 // passwords in it.
 func (c *call) listedValue(p *fsm.ParameterInfo) json.RawMessage {
-	if spec.HasURIs(p.Component) && (!c.user.Is(auth.Administrator) || queryFlag(c.r.URL.Query(), "hide_passwords")) {
-		return json.RawMessage(spec.Redact(p.Value))
+	value := p.Value
+	if p.Component == spec.Component {
+		value = spec.AsWritten(value)
 	}
-	return json.RawMessage(p.Value)
+	if spec.HasURIs(p.Component) && (!c.user.Is(auth.Administrator) || queryFlag(c.r.URL.Query(), "hide_passwords")) {
+		return json.RawMessage(spec.Redact(value))
+	}
+	return json.RawMessage(value)
 }
 
 func (c *call) parameters() error {

@@ -127,6 +127,11 @@ func (c *call) shovelObject(s *shovel.Status) object {
 		if from.Exchange != "" {
 			o["src_exchange"], o["src_exchange_key"] = from.Exchange, from.Key
 		}
+		if to.Queue == "" && to.Unroutable.Waits() {
+			o["dest_unroutable"] = spec.Wait
+		} else if to.Queue == "" {
+			o["dest_unroutable"] = spec.Drop
+		}
 		if to.Exchange != nil {
 			o["dest_exchange"] = *to.Exchange
 		}

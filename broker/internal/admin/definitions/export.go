@@ -23,8 +23,6 @@ type Origin struct {
 	RabbitVersion string // the version of RabbitMQ whose format the export has
 	Version       string // Warren's own
 	Shovels       map[ShovelName]LostAccess
-
-	RabbitMQDefaults bool // see fsm.RabbitMQDefaultsParameter
 }
 
 // Export returns the definitions of a vhost, or of the whole cluster if vhost is "". They are those
@@ -53,7 +51,7 @@ func Export(i *broker.Importer, vhost string, origin Origin) (_ *Exported, err e
 		x.vhostSettings = exportSettings(&x.vhosts[0])
 	}
 	for n := range x.vhosts {
-		x.addParameters(&x.vhosts[n], stored[x.vhosts[n].Number], &origin)
+		x.addParameters(&x.vhosts[n], stored[x.vhosts[n].Number], origin.Shovels)
 	}
 	return x, nil
 }
@@ -159,7 +157,7 @@ func (x *Exported) nameOf(v *fsm.VhostDefinitions) string {
 }
 
 // addParameters adds the parameters and policies of a vhost.
-func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.ParameterInfo, origin *Origin) {
+func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.ParameterInfo, lost map[ShovelName]LostAccess) {
 	add := func(component, key string, value json.RawMessage) {
 		x.Parameters = append(x.Parameters, parameterRow{x.nameOf(v), component, key, value})
 	}
@@ -169,11 +167,11 @@ func (x *Exported) addParameters(v *fsm.VhostDefinitions, stored []fsm.Parameter
 		}
 	}
 	for _, p := range stored {
-		if p.Component == spec.Component && !origin.RabbitMQDefaults {
-			p.Value = parameter.WithoutDefaultShovelMode(p.Value)
+		if p.Component == spec.Component {
+			p.Value = spec.AsWritten(p.Value)
 		}
 		name := ShovelName{v.Number, p.Name, p.Component == spec.UpstreamComponent}
-		if !spec.HasURIs(p.Component) || x.admitsShovel(x.nameOf(v), p.Component, p.Name, origin.Shovels[name]) {
+		if !spec.HasURIs(p.Component) || x.admitsShovel(x.nameOf(v), p.Component, p.Name, lost[name]) {
 			add(p.Component, p.Name, json.RawMessage(p.Value))
 		}
 	}

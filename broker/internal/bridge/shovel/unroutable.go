@@ -26,7 +26,7 @@ func (m *message) confirm(to *spec.Destination, routed bool) error {
 	case routed || convert.IsCancellation(m.properties):
 	case to.Queue != "":
 		return fmt.Errorf("queue %q: %w", to.Queue, errNoQueue)
-	case to.Unroutable == spec.Wait:
+	case to.Unroutable.Waits():
 		return noRoute{describeUnrouted(m)}
 	default:
 		m.dropped = true

@@ -14,8 +14,8 @@ type Cluster interface {
 }
 
 // WithShovelMode returns the definition to store for a shovel that replaces stored, which is "" for a new
-// one. If the definition needs dest-unroutable and lacks it, it gets the mode of the shovel that it
-// replaces, or else the cluster's default. An invalid definition is returned unchanged.
+// one. If the definition needs dest-unroutable and lacks it, it gets the default that the replaced shovel
+// had, or else the cluster's. An invalid definition is returned unchanged.
 func WithShovelMode(value, stored string, c Cluster) (string, error) {
 	s, err := spec.Parse(value)
 	if err != nil {
@@ -32,23 +32,14 @@ func WithShovelMode(value, stored string, c Cluster) (string, error) {
 	if given || !s.MovesToExchange() {
 		return value, nil
 	}
-	mode := spec.Wait
+	waits := !c.HasRabbitMQDefaults()
 	if before, err := spec.Parse(stored); err == nil && before.MovesToExchange() {
-		mode = before.Destination.Unroutable
-	} else if c.HasRabbitMQDefaults() {
-		mode = ""
+		if mode := before.Destination.Unroutable; mode == "" || mode == spec.WaitByDefault {
+			waits = mode.Waits()
+		}
 	}
-	if mode == "" {
-		return value, nil
+	if waits {
+		value = spec.WithDefaultMode(value)
 	}
-	return spec.WithUnroutable(value, mode), nil
-}
-
-// WithoutDefaultShovelMode returns a stored definition for an export. It omits the mode that a new shovel
-// gets in a cluster with Warren's defaults, because RabbitMQ refuses the key.
-func WithoutDefaultShovelMode(stored string) string {
-	if s, err := spec.Parse(stored); err == nil && s.MovesToExchange() && s.Destination.Unroutable == spec.Wait {
-		return spec.WithUnroutable(stored, "")
-	}
-	return stored
+	return value, nil
 }

@@ -120,15 +120,16 @@ func TestDroppedMessagesOfALocalQueueGoToTheTrash(t *testing.T) {
 	})
 }
 
-func TestShovelKeepsItsModeWhenItIsSetAgain(t *testing.T) {
+func TestShovelThatIsSetAgainWithoutItsModeWaits(t *testing.T) {
 	onRoutes(t, []string{local}, func(t *testing.T, r *route) {
 		r.home.AwaitFeatureLevel()
 		r.define(toDirect, `"dest-unroutable":"drop"`)
-		r.define(toDirect, `"reconnect-delay":1`)
-		r.home.api.Expect("GET", parameterPath, "", 200, `"dest-unroutable":"drop"`)
-		r.start()
-		r.startUnroutable()
-		r.home.api.Expect("GET", parameterPath, "", 200, `"dest-unroutable":"wait"`)
+		r.home.api.Expect("GET", "/api/shovels", "", 200, `"dest_unroutable":"drop"`)
+		r.define(toDirect)
+		r.home.api.Expect("GET", "/api/shovels", "", 200, `"dest_unroutable":"wait"`)
+		advance(10 * time.Second)
+		r.startUnroutable(`"reconnect-delay":1`)
+		r.home.awaitStatus(waitsForTypo)
 	})
 }
 

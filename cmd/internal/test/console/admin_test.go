@@ -158,7 +158,7 @@ func TestAdminPoliciesAndShovels(t *testing.T) {
 	b.fill("Destination name", "amq.fanout")
 	b.submit("Save")
 	c.wantJSON("parameters/shovel/%2F?columns=value&hide_passwords=true", `[{"value":{"src-uri":"amqp://mover:********@`+c.AMQP()[0]+
-		`","src-queue":"ORDERS","dest-uri":"amqp://","dest-exchange":"amq.fanout","dest-unroutable":"wait"}}]`)
+		`","src-queue":"ORDERS","dest-uri":"amqp://","dest-exchange":"amq.fanout"}}]`)
 	if export := c.api("GET", "definitions", ""); !strings.Contains(export, "mover:"+password+"@") {
 		t.Errorf("the edit lost the shovel's password: %s", export)
 	}
