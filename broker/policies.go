@@ -144,9 +144,9 @@ func (s *Session) Policies(ctx context.Context, operator bool, filter string) ([
 }
 
 // PreviewPolicy describes what a PutPolicy or DeletePolicy would do; see fsm.Machine.PreviewPolicy.
-func (i *Inspection) PreviewPolicy(ctx context.Context, v fsm.VhostInfo, c fsm.Command) (warnings []string, err error) {
+func (i *Inspection) PreviewPolicy(ctx context.Context, v fsm.VhostInfo, c fsm.Command) (fsm.PolicyEffects, error) {
 	if !i.viewer.SeesContents(v) {
-		return nil, nil
+		return fsm.PolicyEffects{}, nil
 	}
 	return i.leadership.proposer.PreviewPolicy(ctx, v.Number, c)
 }

@@ -6,13 +6,21 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
 )
 
-// PreviewPolicy returns a few sentences about what a PutPolicy or DeletePolicy would do to a
+// PolicyEffects describes a change of a policy. PreviewPolicyLosses tells what it does to messages.
+type PolicyEffects struct {
+	Warnings []string // a few sentences
+
+	rules      map[uint64]*arguments.Rules // the new rules of the affected queues, by number
+	unexamined int
+}
+
+// PreviewPolicy returns what a PutPolicy or DeletePolicy would do to a
 // vhost's queues and exchanges, or the refusal of a malformed or missing policy. It changes
 // nothing, bounds its matching, and locks the state only briefly.
-func (m *Machine) PreviewPolicy(vhostNumber uint64, c Command) (warnings []string, r Result) {
+func (m *Machine) PreviewPolicy(vhostNumber uint64, c Command) (e PolicyEffects, r Result) {
 	set, level := m.copyPolicies(vhostNumber)
 	if set == nil || level < feature.StreamPolicies {
-		return nil, Result{}
+		return e, Result{}
 	}
 	var before, after *policy.Policy
 	switch c := c.(type) {
@@ -25,22 +33,29 @@ func (m *Machine) PreviewPolicy(vhostNumber uint64, c Command) (warnings []strin
 		r = refuse(NotFound, "no such policy")
 	}
 	if r.Code != OK {
-		return nil, r
+		return e, r
 	}
 	type row struct {
 		policy.Object
 		arguments.Traits
+		queue uint64
 	}
 	preview := set.Preview(before, after, level >= feature.CombinedPolicies)
-	add := func(r row) { preview.Add(r.Object, r.Traits) }
+	e.rules = map[uint64]*arguments.Rules{}
+	add := func(r row) {
+		if rules := preview.Add(r.Object, r.Traits); rules != nil {
+			e.rules[r.queue] = rules
+		}
+	}
 	scan(m, vhostNumber, func(v *vhost) map[string]*queue { return v.queues }, add, func(q *queue) (row, bool) {
-		return row{policy.Object{Target: q.policyTarget(), Policies: q.policies}, stateOf(m).policyTraits(q)}, !q.forQoS0
+		return row{policy.Object{Target: q.policyTarget(), Policies: q.policies}, stateOf(m).policyTraits(q), q.number}, !q.forQoS0
 	})
 	scan(m, vhostNumber, func(v *vhost) map[string]*exchange { return v.exchanges }, add, func(e *exchange) (row, bool) {
 		traits := arguments.Traits{Exchange: true, Arguments: e.arguments}
-		return row{policy.Object{Target: e.policyTarget(), Policies: e.policies}, traits}, true
+		return row{policy.Object{Target: e.policyTarget(), Policies: e.policies}, traits, 0}, true
 	})
-	return preview.Warnings(), Result{}
+	e.Warnings, e.unexamined = preview.Warnings(), preview.Unexamined()
+	return e, Result{}
 }
 
 // copyPolicies returns nil if the vhost does not exist.

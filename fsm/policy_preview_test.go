@@ -11,11 +11,11 @@ import (
 func (w *harness) preview(c Command) string {
 	w.Helper()
 	_, before := w.Hash()
-	warnings, r := w.PreviewPolicy(1, c)
+	effects, r := w.PreviewPolicy(1, c)
 	_, after := w.Hash()
 	w.is("the refusal", r.Message, "")
 	w.is("the hash after a preview", after, before)
-	return strings.Join(warnings, "\n")
+	return strings.Join(effects.Warnings, "\n")
 }
 
 func TestPreviewNamesIgnoredKeys(t *testing.T) {

@@ -170,6 +170,9 @@ var objectEntries = []entry{
 	{route: "DELETE bindings/{}/e/{}/e/{}/{}", path: exchangeBinding + "/k", allowed: may("wr"), status: 204,
 		prepare: request("POST", exchangeBinding, keyBody)},
 
+	{route: "POST removals/{}/preview", path: "removals/vhome/preview", body: `{"action":"purge","names":["vhome-q"]}`,
+		allowed: seesContents, status: 200},
+
 	read("policies", "policies", tagged, ""),
 	read("policies/{}", "policies/vhome", seesContents, "vhome-p"),
 	read("policies/{}/{}", "policies/vhome/vhome-p", seesContents, "vhome-p"),

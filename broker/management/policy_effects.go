@@ -25,11 +25,13 @@ func (c *call) previewPolicy(operator bool) error {
 	if err != nil {
 		return err
 	}
-	warnings, err := c.inspection.PreviewPolicy(c.ctx, v, change)
+	effects, err := c.inspection.PreviewPolicy(c.ctx, v, change)
 	if err != nil {
 		return err
 	}
-	return c.ok(object{"warnings": append([]string{}, warnings...)})
+	o := removalObject(c.inspection.PreviewPolicyLosses(c.ctx, effects))
+	o["warnings"] = append([]string{}, effects.Warnings...)
+	return c.ok(o)
 }
 
 // changePolicy runs change, which applies the command, and adds its effects to the response if it
@@ -39,7 +41,7 @@ func (c *call) changePolicy(v fsm.VhostInfo, command fsm.Command, change func() 
 	if err := change(); err != nil {
 		return err
 	}
-	c.warn(effects...)
+	c.warn(effects.Warnings...)
 	return nil
 }
 

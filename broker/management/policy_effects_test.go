@@ -101,7 +101,7 @@ func TestPreviewOfAPolicyChangesNothing(t *testing.T) {
 		w.stepsThroughFollower([]step{
 			{"POST", path + "/preview", forJobs(0, `"max-length":1`), 200, lost},
 			{"POST", path + "/preview", `{"delete":true}`, 200, lost},
-			{"POST", path + "/preview", forJobs(0, `"expires":900000`), 200, `{"warnings":[]}`},
+			{"POST", path + "/preview", forJobs(0, `"expires":900000`), 200, `"losses":[],"messages":0,"warnings":[]}`},
 			{"POST", path + "/preview", forJobs(0, `"delivery-rate":"100"`), 400, "such as 100/m"},
 			{"POST", path + "/preview", `{"delete":"soon"}`, 400, "delete"},
 			{"POST", path + "/preview", `{}`, 400, "pattern"},

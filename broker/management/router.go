@@ -60,6 +60,7 @@ func objectRoutes() []route {
 			moveOptions.guard((*call).moveMessages)},
 		{get, "queues/{vhost}/{queue}/history", seeContents, (*call).queueHistory},
 		{get, "queues/{vhost}/{queue}/bindings", seeContents, (*call).queueBindings},
+		{post, "removals/{vhost}/preview", seeContents, previewRemovalOptions.guard((*call).previewRemoval)},
 
 		{get, "exchanges", anyTag, (*call).exchanges},
 		{get, "exchanges/{vhost}", seeContents, (*call).vhostExchanges},

@@ -63,3 +63,8 @@ func (d *Duties) trashBounds(ctx context.Context) fsm.TrashBounds {
 	}
 	return b
 }
+
+// TrashBounds returns a function that asks the members for the bounds that BoundTrash would apply.
+func (d *Duties) TrashBounds(ctx context.Context) fsm.TrashBounds {
+	return func() (stored, memory uint64) { return d.trashBounds(ctx) }
+}

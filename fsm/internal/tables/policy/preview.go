@@ -59,7 +59,7 @@ type Preview struct {
 	combining  bool // the cluster has reached feature.CombinedPolicies
 	steps      int
 	unexamined int
-	known      map[situationKey][]effect
+	known      map[situationKey]outcome
 	affected   map[effect]*affected
 }
 
@@ -77,6 +77,12 @@ type situationKey struct {
 	selected, exchange, mqtt, strategyExempt bool
 }
 
+// outcome is what a change does to the objects in one situation.
+type outcome struct {
+	effects []effect
+	rules   *arguments.Rules // of a queue whose policies change
+}
+
 // affected counts the objects with the same effect.
 type affected struct {
 	count int
@@ -87,7 +93,7 @@ type affected struct {
 // Preview.Add.
 func (s *Set) Preview(before, after *Policy, combining bool) *Preview {
 	return &Preview{change: s.Replace(before, after), combining: combining,
-		known: map[situationKey][]effect{}, affected: map[effect]*affected{}}
+		known: map[situationKey]outcome{}, affected: map[effect]*affected{}}
 }
 
 func (p *Preview) spend(steps int) bool {
@@ -95,14 +101,15 @@ func (p *Preview) spend(steps int) bool {
 	return p.steps <= maxPreviewSteps
 }
 
-// Add examines an object, unless the preview has used up its steps.
-func (p *Preview) Add(o Object, traits arguments.Traits) {
-	effects := p.effectsOn(o, traits)
+// Add examines an object, unless the preview has used up its steps. If it is a queue whose policies
+// change, Add returns its new rules, which the caller must not modify.
+func (p *Preview) Add(o Object, traits arguments.Traits) *arguments.Rules {
+	result := p.outcomeFor(o, traits)
 	if !p.spend(objectSteps) {
 		p.unexamined++
-		return
+		return nil
 	}
-	for _, e := range effects {
+	for _, e := range result.effects {
 		a := p.affected[e]
 		if a == nil {
 			a = new(affected)
@@ -112,15 +119,19 @@ func (p *Preview) Add(o Object, traits arguments.Traits) {
 		at, _ := slices.BinarySearch(a.names, o.Target.Name)
 		a.names = slices.Insert(a.names, at, o.Target.Name)[:min(a.count, maxNamed)]
 	}
+	return result.rules
 }
 
-func (p *Preview) effectsOn(o Object, traits arguments.Traits) []effect {
+// Unexamined returns the number of objects that Add has left out.
+func (p *Preview) Unexamined() int { return p.unexamined }
+
+func (p *Preview) outcomeFor(o Object, traits arguments.Traits) outcome {
 	c := &p.change
 	if c.before != nil && !c.sameSelection && o.Policies.selected()[c.before.class] == c.before {
 		p.spend(len(c.successors))
 	}
 	if !p.spend(0) {
-		return nil
+		return outcome{}
 	}
 	o.Target.proceed = p.spend
 	s := situation{before: o.Policies, after: c.After(o.Policies, o.Number, o.Target), Traits: traits}
@@ -128,16 +139,16 @@ func (p *Preview) effectsOn(o Object, traits arguments.Traits) []effect {
 		s.selected = s.after.selected()[c.after.class] == c.after || list{c.after}.first(o.Target) != nil
 	}
 	if s.before == s.after && !s.selected || !p.spend(len(traits.Arguments)/8) {
-		return nil
+		return outcome{}
 	}
 	key := situationKey{s.before, s.after, string(s.Arguments), s.selected, s.Exchange, s.MQTT, s.Exempt}
-	effects, known := p.known[key]
+	result, known := p.known[key]
 	if !known {
 		p.spend(comparisonSteps + len(traits.Arguments) + len(s.before.Settings().Encoded) + len(s.after.Settings().Encoded))
-		effects = p.compare(s)
-		p.known[key] = effects
+		result = p.compare(s)
+		p.known[key] = result
 	}
-	return effects
+	return result
 }
 
 // Warnings returns a few sentences, with the most common effects of each kind.

@@ -82,7 +82,7 @@ type comparison struct {
 	effects []effect
 }
 
-func (p *Preview) compare(s situation) []effect {
+func (p *Preview) compare(s situation) outcome {
 	c := comparison{situation: s, changed: p.change.after,
 		was: s.before.Settings().Usage(s.Traits), is: s.after.Settings().Usage(s.Traits)}
 	if c.changed == nil {
@@ -98,7 +98,10 @@ func (p *Preview) compare(s situation) []effect {
 	if p.combining && s.selected && !s.Exchange && !s.Stream {
 		c.noteUncombined()
 	}
-	return c.effects
+	if s.Exchange || s.before == s.after {
+		return outcome{effects: c.effects}
+	}
+	return outcome{c.effects, new(c.is.Rules)}
 }
 
 func (c *comparison) add(kind effectKind, start, end string) {

@@ -1,0 +1,94 @@
+package removal
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// maxNamed is how many queues or exchanges a sentence names.
+const maxNamed = 3
+
+// Fate is what a change would do to messages. It is a format for their count and their origins.
+type Fate string
+
+// The fates that lose nothing.
+const (
+	Trashed      Fate = "moves %s from %s to the trash"
+	DeadLettered Fate = "dead-letters %s from %s"
+)
+
+// Final returns the fate of messages that cannot be restored. cause must not contain a percent sign.
+func Final(cause string) Fate { return Fate("deletes %s from %s for good, because " + cause) }
+
+// IsFinal reports whether the messages cannot be restored.
+func (f Fate) IsFinal() bool { return f != Trashed && f != DeadLettered }
+
+// Names describes a set of queues, or of exchanges, by its first few names. Its zero value is empty.
+type Names struct {
+	first []string // in alphabetical order
+	Count int
+}
+
+// Add adds a name.
+func (n *Names) Add(name string) {
+	n.Count++
+	at, _ := slices.BinarySearch(n.first, name)
+	n.first = slices.Insert(n.first, at, name)[:min(n.Count, maxNamed)]
+}
+
+// Describe returns a text such as `queues "a", "b", "c" and 2 more`.
+func (n *Names) Describe(noun string) string {
+	var quoted []string
+	for _, name := range n.first {
+		quoted = append(quoted, strconv.Quote(name))
+	}
+	if n.Count > 1 {
+		noun += "s"
+	}
+	text := noun + " " + strings.Join(quoted, ", ")
+	if n.Count > len(quoted) {
+		text += fmt.Sprintf(" and %d more", n.Count-len(quoted))
+	}
+	return text
+}
+
+// Report sums up the messages that a change would remove, by their fate.
+type Report map[Fate]*total
+
+type total struct {
+	origins   Names
+	messages  uint64
+	estimated bool
+}
+
+// Add counts messages of the named queue or exchange.
+func (r Report) Add(f Fate, name string, messages uint64, estimated bool) {
+	t := cmp.Or(r[f], new(total))
+	t.origins.Add(name)
+	t.messages, t.estimated = t.messages+messages, t.estimated || estimated
+	r[f] = t
+}
+
+// Sentences returns one sentence for each fate. noun is the kind of the origins.
+func (r Report) Sentences(noun string) (list []string) {
+	for _, f := range slices.Sorted(maps.Keys(r)) {
+		count := Plural(r[f].messages, "message")
+		if r[f].estimated {
+			count = "about " + count
+		}
+		list = append(list, "this "+fmt.Sprintf(string(f), count, r[f].origins.Describe(noun)))
+	}
+	return list
+}
+
+// Plural returns a number with its noun.
+func Plural(n uint64, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}

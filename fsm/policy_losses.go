@@ -1,0 +1,98 @@
+package fsm
+
+import (
+	"fmt"
+
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
+	"github.com/warrenmq/warren/fsm/internal/rules/removal"
+)
+
+// PreviewPolicyLosses predicts the messages that a change of a policy would evict at a time on the
+// cluster clock. Its Losses name all of them, and the queues that would stop dead-lettering.
+func (m *Machine) PreviewPolicyLosses(e PolicyEffects, now int64, bounds TrashBounds) RemovalPreview {
+	var planned []plannedRemoval
+	var ending removal.Names
+	for number, rules := range e.rules {
+		m.mu.RLock()
+		if s, q := stateOf(m), stateOf(m).queues[number]; q != nil {
+			if q.rules.DeadLetter && !rules.DeadLetter {
+				ending.Add(q.name)
+			}
+			for _, p := range [...]plannedRemoval{s.planEviction(q, rules, now), s.planWaitingDeadLetters(q, rules)} {
+				if p.sizes.Count > 0 {
+					planned = append(planned, p)
+				}
+			}
+		}
+		m.mu.RUnlock()
+	}
+	preview, report := m.forecast(planned, bounds)
+	if preview.Losses = report.Sentences("queue"); ending.Count > 0 {
+		preview.Losses = append(preview.Losses, "this ends dead-lettering for "+ending.Describe("queue"))
+	}
+	if e.unexamined > 0 {
+		preview.Losses = append(preview.Losses, fmt.Sprintf("this may evict messages or end dead-lettering for %d "+
+			"queues and exchanges that were not checked", e.unexamined))
+	}
+	return preview
+}
+
+// planEviction returns the backlog that new rules would evict from q.
+func (s *state) planEviction(q *queue, rules *arguments.Rules, now int64) plannedRemoval {
+	var n uint64
+	p := s.plan(q, q.name, removal.MaxLength)
+	if q.stream != nil {
+		n, p.estimated = s.beyondRetention(q, rules, now)
+	} else if rules.Limits != q.rules.Limits && rules.Overflow == arguments.DropHead {
+		n, p.estimated = q.beyondLimits(rules.Limits)
+		if rules.DeadLetter {
+			p.fate = removal.DeadLettered
+		}
+	}
+	p.add(q, n)
+	return p
+}
+
+// planWaitingDeadLetters returns the dead letters that q would stop keeping for their exchange.
+func (s *state) planWaitingDeadLetters(q *queue, rules *arguments.Rules) (p plannedRemoval) {
+	if q.rules.RetainDeadLetters && !rules.RetainDeadLetters {
+		p = s.plan(q, q.name, removal.DeadLetterUnroutable)
+		p.addDying(q)
+	}
+	return p
+}
+
+// beyondLimits returns how many ready messages exceed length limits. For a limit on bytes, it assumes
+// that all have the same size.
+func (q *queue) beyondLimits(l arguments.Limits) (n uint64, estimated bool) {
+	count, bytes := q.ready()
+	if l.Length >= 0 {
+		n = count - min(count, uint64(l.Length))
+	}
+	if l.Bytes >= 0 && bytes > uint64(l.Bytes) {
+		fitting := min(uint64(float64(count)*float64(l.Bytes)/float64(bytes)), count-1)
+		return max(n, count-fitting), true
+	}
+	return n, false
+}
+
+// beyondRetention returns how many messages of a stream a changed retention would remove.
+func (s *state) beyondRetention(q *queue, rules *arguments.Rules, now int64) (n uint64, estimated bool) {
+	var segment uint64
+	if s.keptSegment(q) > 0 {
+		segment = uint64(rules.SegmentBytes)
+	}
+	resized := rules.SegmentBytes != q.rules.SegmentBytes && segment > 0
+	if rules.TTL >= 0 && (rules.TTL != q.rules.TTL || resized) {
+		n = q.messages.SeekTime(now-rules.TTL) - q.firstRetained()
+		if estimated = segment > 0; estimated {
+			n = min(n, q.messages.ExcessRetained(0, segment))
+		}
+	}
+	if rules.RetainBytes >= 0 && (rules.RetainBytes != q.rules.RetainBytes || resized) {
+		if excess := q.messages.ExcessRetained(uint64(rules.RetainBytes), segment); excess > n {
+			return excess, true
+		}
+	}
+	return n, estimated
+}
