@@ -54,7 +54,7 @@ func TestOperatorChangesMatchingQueues(t *testing.T) {
 	c.api("POST", "exchanges/%2F/amq.default/publish",
 		`{"properties":{},"routing_key":"tmp.full","payload":"newer","payload_encoding":"string"}`)
 	b.submit("Purge 3 queues")
-	b.see("Kept 1 newer message. You may be able to undo this; see the trash.")
+	b.see("Kept 1 newer message. You can restore the messages; see the trash.")
 	expectQueues("messages", `[{"messages":1},{"messages":0},{"messages":0},{"messages":1}]`)
 	c.api("DELETE", "queues/%2F/tmp.full/contents", "")
 

@@ -88,9 +88,10 @@ func TestPurgeIsInspectedRestoredAndDeleted(t *testing.T) {
 	b.recordToasts()
 	b.click("Purge")
 	b.see("removes 60 ready messages")
-	b.seeNo("trash", "undo")
+	b.see("An administrator can restore 60 messages from the trash.")
+	b.seeNo("for good")
 	b.submit("Purge")
-	b.until(`() => toasts.some((text) => text.includes('You may be able to undo this; see the trash.#/trash?vhost=%2F&queue='))`)
+	b.until(`() => toasts.some((text) => text.includes('You can restore the messages; see the trash.#/trash?vhost=%2F&queue='))`)
 	b.click("Trash")
 	b.see(name + " / Purged 60")
 	b.checkLayouts("trash-list")
@@ -154,7 +155,7 @@ func TestDeletedQueueIsRestoredOnlyAfterItIsDeclared(t *testing.T) {
 	b.click("Delete queue")
 	b.fill("Type the name to confirm", "orders")
 	b.submit("Delete")
-	b.expectToast("Deleted queue orders. You may be able to undo this; see the trash.#/trash?vhost=%2F&queue=orders")
+	b.expectToast("Deleted queue orders. You can restore the messages; see the trash.#/trash?vhost=%2F&queue=orders")
 
 	b.visit("#/trash?vhost=%2F&queue=other")
 	b.see("No entries")
@@ -289,4 +290,50 @@ func TestTrashBelowItsFeatureLevel(t *testing.T) {
 	b.click("Edit settings")
 	b.seeNo("Trash time")
 	b.submit("Save")
+}
+
+func TestTwoRestoresOfOneEntryCountTheirOwnMessages(t *testing.T) {
+	c := startCluster(t, 1)
+	c.purgeIntoTrash(t, "orders", 10)
+	b := c.open(0)
+	b.visit("#/trash")
+	// Another restore takes four messages just before the console's first batch.
+	b.eval(`() => {
+		const send = fetch;
+		window.fetch = async (url, options) => {
+			if (url.endsWith('/restore')) {
+				window.fetch = send;
+				await send(url, {...options, body: '{"limit":4}'});
+			}
+			return send(url, options);
+		};
+	}`)
+	b.click("Restore entry 1")
+	b.click("Restore")
+	b.expectOutcome("good", "Restored 6 of 10 messages.")
+	b.see("Another restore took 4 messages meanwhile.")
+}
+
+func TestEntryOfAnExchangeNeedsADestination(t *testing.T) {
+	c := startCluster(t, 1)
+	c.awaitTrash()
+	c.api("PUT", "queues/%2F/jobs", `{"durable":true}`)
+	c.api("PUT", "exchanges/%2F/later", `{"type":"x-delayed-message","durable":true,"arguments":{"x-delayed-type":"fanout"}}`)
+	c.api("POST", "exchanges/%2F/later/publish",
+		`{"properties":{"delivery_mode":2,"headers":{"x-delay":3600000}},"routing_key":"k","payload":"job","payload_encoding":"string"}`)
+	b := c.open(0)
+	b.visit("#/exchanges/%2F/later")
+	b.click("Delete exchange")
+	b.see("An administrator can restore 1 message from the trash.")
+	b.fill("Type the name to confirm", "later")
+	b.submit("Delete")
+
+	b.click("Trash")
+	b.see("later (exchange)", "Exchange deleted")
+	b.click("Restore entry 1")
+	b.see("Restore entry 1 of exchange later")
+	b.until(`() => document.querySelector('dialog input:invalid')?.value === ''`)
+	b.fill("Restore to queue", "jobs")
+	b.click("Restore")
+	b.expectOutcome("good", "Restored 1 message.")
 }

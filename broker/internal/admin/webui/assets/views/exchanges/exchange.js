@@ -11,6 +11,7 @@ import { badge, button, facts, grid, keyValues, section } from '../../ui/layout.
 import { exchangeLink, policyLink } from '../../ui/links.js';
 import { bindingsSection } from '../bindings/section.js';
 import { publishDialog } from '../messages/publish.js';
+import { previewRemoval, removalNotice } from '../trash/preview.js';
 import { delayedSection } from './delayed.js';
 import { exchangeHeading } from './heading.js';
 import { alternateOf, describeType, features } from './kinds.js';
@@ -100,14 +101,22 @@ function details(x) {
  * @param {Page} page
  * @param {Exchange} x
  */
-function deleteDialog(page, { vhost, name, messages_delayed, messages_scheduled = 0 }) {
-  const delayed = messages_delayed - messages_scheduled;
-  const lost =
-    delayed > 0 ? `It holds ${plural(delayed, 'delayed message')}, which will be lost.` : '';
+async function deleteDialog(page, { vhost, name }) {
+  const preview = await previewRemoval(vhost, 'delete_exchanges', { names: [name] });
+  if (page.signal.aborted || document.querySelector('dialog')) return;
+  const delayed = preview.messages;
   confirmDialog({
     title: `Delete exchange ${name}?`,
-    content: `This also removes all bindings from and to it. Publishing to it will fail. Queues and their messages stay. ${lost}`,
-    typeName: delayed > 0 ? name : undefined,
+    content: [
+      h(
+        'p',
+        {},
+        'This also removes all bindings from and to it. Publishing to it will fail. Queues and their messages stay.',
+        delayed > 0 && ` It holds ${plural(delayed, 'delayed message')}.`,
+      ),
+      removalNotice(preview),
+    ],
+    typeName: delayed + preview.losses.length > 0 ? name : undefined,
     submit: 'Delete',
     action: async () => {
       await del(path`api/exchanges/${vhost}/${name}`);

@@ -15,8 +15,8 @@ import { suggestNames } from '../../ui/names.js';
 export function destinationField(mode, vhost) {
   if (mode === 'redrive') return originField();
   if (mode === 'move') return namedField(vhost);
-  const element = h('p', {}, 'Deleted messages are not dead-lettered and cannot be restored.');
-  return { element, value: () => ({ target: 'nowhere' }) };
+  const element = h('p', {}, 'Deleted messages are not dead-lettered.');
+  return { element, value: () => ({ target: 'nowhere', trash: true }) };
 }
 
 /** @returns {Field<Destination>} */

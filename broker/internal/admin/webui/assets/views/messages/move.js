@@ -9,6 +9,7 @@ import { formDialog } from '../../ui/dialog.js';
 import { checkField, numberField } from '../../ui/fields.js';
 import { button } from '../../ui/layout.js';
 import { toast } from '../../ui/toast.js';
+import { previewRemoval, removalNotice } from '../trash/preview.js';
 import { NOTHING_MOVED, batches } from './batches.js';
 import { destinationField } from './destination.js';
 import { NO_FILTER, filterField } from './filter.js';
@@ -122,7 +123,12 @@ class MoveDialog {
     }
     // The run takes no message that arrived after the count, and no more than were counted.
     const counted = { ...request, upto: total.upto, limit: total.moved };
-    this.#show(countReport(mode, total), {
+    const preview =
+      mode === 'delete' &&
+      total.moved > 0 &&
+      (await previewRemoval(vhost, 'delete_messages', { names: [queue], limit: total.moved }));
+    if (signal.aborted) return false;
+    this.#show([countReport(mode, total), preview && removalNotice(preview)], {
       runButton: total.moved > 0 && this.#runButton(counted),
     });
     return false;

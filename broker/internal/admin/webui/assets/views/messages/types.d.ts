@@ -71,6 +71,8 @@ export type Destination = {
   to?: string;
   to_key?: string;
   restore?: boolean;
+  /** With the target nowhere, the trash keeps the messages if it can. */
+  trash?: boolean;
 };
 
 export type MoveRequest = Destination & {

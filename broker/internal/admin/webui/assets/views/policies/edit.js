@@ -13,6 +13,7 @@ import { tableField } from '../../ui/table-field.js';
 import { table } from '../../ui/table.js';
 import { refuseExisting } from '../admin/lookup.js';
 import { askFirst, editDialog, formRow, identityFields } from '../admin/parts.js';
+import { lossNotice, previewPolicy } from '../trash/preview.js';
 import { changePolicy } from './effects.js';
 
 export const TARGETS = new Map([
@@ -75,16 +76,19 @@ export function editPolicy(page, kind, existing) {
         return `Saved the ${kind.noun} ${id.name}.`;
       };
       const effects = body['apply-to'] === 'exchanges' ? [] : losses(body.definition);
-      if (effects.length === 0) return save();
       await checkName();
+      const preview = await previewPolicy(list + path`/${id.name}`, body);
+      if (effects.length + preview.losses.length === 0) return save();
       return askFirst(page, {
         title: `This ${kind.noun} can drop messages`,
         content: [
-          notice(
-            'warning',
-            h('strong', {}, 'It applies at once, also to messages that are already queued. '),
-            effects.join(' '),
-          ),
+          lossNotice(preview),
+          effects.length > 0 &&
+            notice(
+              'warning',
+              h('strong', {}, 'It applies at once, also to messages that are already queued. '),
+              effects.join(' '),
+            ),
           await matchingQueues(id.vhost, body.pattern),
         ],
         submit: `Apply ${kind.noun}`,

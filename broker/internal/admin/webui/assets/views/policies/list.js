@@ -6,7 +6,8 @@ import { h } from '../../lib/dom.js';
 import { path } from '../../lib/url.js';
 import { badge, button, heading, keyValues, onPhone, section } from '../../ui/layout.js';
 import { pagedList } from '../../ui/list.js';
-import { actionsColumn, askDialog, vhostAndName, vhostLink } from '../admin/parts.js';
+import { actionsColumn, askDialog, openWith, vhostAndName, vhostLink } from '../admin/parts.js';
+import { lossNotice, previewPolicy } from '../trash/preview.js';
 import { TARGETS, editPolicy } from './edit.js';
 import { changePolicy, effectsArea } from './effects.js';
 import { OPERATOR_KEYS, POLICY_KEYS } from './keys.js';
@@ -127,21 +128,21 @@ function definitionCell({ definition, warnings = [] }) {
  * @param {Policy} policy
  */
 function deletePolicy(page, kind, { vhost, name, definition }) {
-  askDialog(page, {
-    title: `Delete the ${kind.noun} ${name} in ${vhost}?`,
-    content: [
-      h('p', {}, 'The queues and exchanges that it applies to lose these settings at once:'),
-      keyValues(definition),
-      h(
-        'p',
-        {},
-        `The next matching ${kind.noun} takes its place. If that has a length limit, it can drop messages that are already queued.`,
-      ),
-    ],
-    submit: 'Delete',
-    action: async () => {
-      await changePolicy('DELETE', path`api/${kind.resource}/${vhost}/${name}`);
-      return `Deleted the ${kind.noun} ${name}.`;
-    },
-  });
+  const target = path`api/${kind.resource}/${vhost}/${name}`;
+  openWith(page, previewPolicy(target, { delete: true }), (preview) =>
+    askDialog(page, {
+      title: `Delete the ${kind.noun} ${name} in ${vhost}?`,
+      content: [
+        h('p', {}, 'The queues and exchanges that it applies to lose these settings at once:'),
+        keyValues(definition),
+        h('p', {}, `The next matching ${kind.noun} takes its place.`),
+        lossNotice(preview),
+      ],
+      submit: 'Delete',
+      action: async () => {
+        await changePolicy('DELETE', target);
+        return `Deleted the ${kind.noun} ${name}.`;
+      },
+    }),
+  );
 }

@@ -21,6 +21,13 @@ const REASONS = {
   retention: ['Past retention', 'The stream’s retention removed them.'],
   duplicate: ['Duplicate', 'An earlier message had the same deduplication header.'],
   dead_letter_unroutable: ['Unroutable dead letter', 'No queue accepted them as dead letters.'],
+  over_limit: ['Over a new limit', 'A shorter retention or a lower length limit evicted them.'],
+  delayed_unroutable: ['Unroutable after a delay'],
+  exchange_deleted: ['Exchange deleted'],
+  session_expired: ['Session expired'],
+  session_deleted: ['Session deleted'],
+  shovel_unroutable: ['Dropped by a shovel', 'A shovel dropped them, because no queue accepted them.'],
+  selected: ['Selected for deletion', 'An operator deleted them.'],
   erased: ['Deleted by an operator', 'An operator deleted them.'],
   corrupt: ['Corrupt', 'An operator deleted them because they were corrupt.'],
   replaced: ['Replaced', 'A job with the same x-delay-id replaced them.'],
@@ -29,7 +36,15 @@ const REASONS = {
 };
 
 /** The reasons of a remaining queue for which the trash can keep messages. */
-const RESTORABLE = ['purged', 'delivery_limit'];
+const RESTORABLE = [
+  'purged',
+  'delivery_limit',
+  'over_limit',
+  'dead_letter_unroutable',
+  'shovel_unroutable',
+  'selected',
+  'transient',
+];
 
 export const COUNTED_SINCE =
   'The counts began when the leader last started or installed a snapshot.';

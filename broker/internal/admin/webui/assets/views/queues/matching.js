@@ -12,7 +12,7 @@ import { checkField, selectField, textField } from '../../ui/fields.js';
 import { button, facts, notice } from '../../ui/layout.js';
 import { toast } from '../../ui/toast.js';
 import { progressReport } from '../messages/move-report.js';
-import { undoHint } from '../trash/links.js';
+import { NO_REMOVAL, previewQueues, removalNotice, undoHint } from '../trash/preview.js';
 import { FAILURES, PAUSE_PREVIEW, PREVIEW, scrollingTable } from './matching-tables.js';
 import { bounds } from './pause.js';
 
@@ -97,6 +97,8 @@ class MatchingDialog {
   #form;
   /** @type {Match[]} the queues to which the action applies */
   #queues = [];
+  /** What the action does to their messages. */
+  #removal = NO_REMOVAL;
   /** How many of them have had their request, and how many of those have succeeded. */
   #sent = 0;
   #changed = 0;
@@ -174,8 +176,10 @@ class MatchingDialog {
     const newer = this.#matches[0].upto
       ? `Messages that arrive after this preview are kept${verb === 'Delete' ? ', with their queue' : ''}.`
       : 'Below feature level 28, messages that arrive after this preview are removed too.';
+    const fate = h('div', { class: 'stack tight' });
     replace(this.#preview, [
       h('p', {}, effect, method === 'DELETE' && ` ${newer}`),
+      method === 'DELETE' && fate,
       bounded > 0 &&
         notice('warning', `A TTL or a length limit still applies to ${plural(bounded, 'queue')}.`),
       facts([
@@ -198,7 +202,14 @@ class MatchingDialog {
     const { submitButton } = this.#form;
     submitButton.textContent = `${verb} ${plural(queues.length, 'queue')}`;
     submitButton.className = method === 'DELETE' ? 'danger filled' : 'primary';
-    submitButton.disabled = queues.length === 0;
+    submitButton.disabled = queues.length === 0 || method === 'DELETE';
+    this.#removal = NO_REMOVAL;
+    if (queues.length === 0 || method !== 'DELETE') return;
+    void previewQueues(queues, verb === 'Purge' ? 'purge' : 'delete_queues').then((removal) => {
+      if (this.#queues !== queues) return; // the user has changed the action meanwhile
+      replace(fate, removalNotice((this.#removal = removal)));
+      submitButton.disabled = false;
+    });
   }
 
   /** Sends the requests that are left. It stops when the cluster fails or the dialog closes. */
@@ -253,8 +264,7 @@ class MatchingDialog {
   }
 
   #undoHint() {
-    const removed = ACTIONS[this.#verb.value()].method === 'DELETE' && this.#changed > 0;
-    return removed && undoHint(this.#page);
+    return this.#changed > 0 && undoHint(this.#page, this.#removal);
   }
 
   /** @param {string} summary */

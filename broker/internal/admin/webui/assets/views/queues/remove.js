@@ -9,7 +9,7 @@ import { path } from '../../lib/url.js';
 import { confirmDialog } from '../../ui/dialog.js';
 import { checkField } from '../../ui/fields.js';
 import { toast } from '../../ui/toast.js';
-import { undoHint } from '../trash/links.js';
+import { previewRemoval, removalNotice, undoHint } from '../trash/preview.js';
 
 /** @typedef {Pick<Queue, 'messages_ready' | 'messages_unacknowledged' | 'messages_dlx' | 'messages_scheduled' | 'consumers'>} Counts */
 
@@ -39,6 +39,7 @@ async function currentCounts({ signal }, target) {
  */
 export async function purgeDialog(page, vhost, name) {
   const target = path`api/queues/${vhost}/${name}`;
+  const preview = await previewRemoval(vhost, 'purge', { names: [name] });
   const counts = await currentCounts(page, target);
   if (!counts) return;
   const { messages_unacknowledged: unacked, messages_scheduled: scheduled = 0 } = counts;
@@ -55,11 +56,12 @@ export async function purgeDialog(page, vhost, name) {
         ', and any that arrive before you confirm. Nothing is dead-lettered.',
       ),
       unacked > 0 && h('p', {}, `The queue keeps ${plural(unacked, 'unacknowledged message')}.`),
+      removalNotice(preview),
     ],
     action: async () => {
       await del(`${target}/contents`);
       page.refresh();
-      return [`Purged queue ${name}.`, undoHint(page, { vhost, queue: name })];
+      return [`Purged queue ${name}.`, undoHint(page, preview, { vhost, queue: name })];
     },
   });
 }
@@ -74,6 +76,7 @@ export async function purgeDialog(page, vhost, name) {
  */
 export async function deleteDialog(page, vhost, name, noun) {
   const target = path`api/queues/${vhost}/${name}`;
+  const preview = await previewRemoval(vhost, 'delete_queues', { names: [name] });
   const counts = await currentCounts(page, target);
   if (!counts) return;
   const { messages_ready: ready, messages_unacknowledged: unacked, consumers } = counts;
@@ -93,16 +96,14 @@ export async function deleteDialog(page, vhost, name, noun) {
         consumers > 0 ? `, and cancels ${plural(consumers, 'consumer')}.` : '.',
         messages > 0 && ' Messages that arrive before you confirm are deleted too.',
       ),
+      removalNotice(preview),
       ifEmpty.element,
       ifUnused.element,
     ],
     action: async () => {
       await del(target, { query: { 'if-empty': ifEmpty.value(), 'if-unused': ifUnused.value() } });
       location.hash = '#/queues';
-      return [
-        `Deleted ${noun} ${name}.`,
-        noun === 'queue' && undoHint(page, { vhost, queue: name }),
-      ];
+      return [`Deleted ${noun} ${name}.`, undoHint(page, preview, { vhost, queue: name })];
     },
   });
 }

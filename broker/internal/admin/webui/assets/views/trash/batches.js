@@ -11,7 +11,9 @@ const MAX_FAILED_BATCHES = 5;
  * @typedef {object} Progress
  * @property {Entry} entry as it was last read
  * @property {number} wanted
- * @property {number} restored
+ * @property {number} restored by this restore
+ * @property {number} others restored by other restores meanwhile
+ * @property {number} guessed the part of restored that no response has confirmed
  * @property {string} [reason] why the queue refused a message
  * @property {unknown} [error] the last failure, unless a batch has succeeded since
  * @property {boolean} [uncertain] a failed batch may have restored more
@@ -23,8 +25,8 @@ const MAX_FAILED_BATCHES = 5;
 const isNotFound = (error) => error instanceof ApiError && error.status === 404;
 
 /**
- * Restores messages, and continues after a change of leader. It counts by the entry's own total,
- * which includes the batches whose responses were lost.
+ * Restores messages, and continues after a change of leader. It counts its own batches, and uses
+ * the entry's total for those whose responses were lost.
  * @param {Entry} entry as it is now
  * @param {{to: string, limit?: number}} request
  * @param {AbortSignal} signal stops it after the current batch
@@ -32,14 +34,30 @@ const isNotFound = (error) => error instanceof ApiError && error.status === 404;
  */
 export async function restore(entry, { to, limit = Infinity }, signal, onProgress) {
   /** @type {Progress} */
-  const progress = { entry, wanted: Math.min(entry.messages, limit), restored: 0 };
+  const progress = {
+    entry,
+    wanted: Math.min(entry.messages, limit),
+    restored: 0,
+    others: 0,
+    guessed: 0,
+  };
   let [next, upto, failures] = [1, 0, 0];
 
-  /** @param {Entry} now */
-  const record = (now) => {
-    const restored = now.restored - entry.restored;
-    if (restored > progress.restored) failures = 0;
-    Object.assign(progress, { entry: now, restored, uncertain: false });
+  /** A batch since the last response has failed, and may have restored messages. */
+  let unanswered = false;
+
+  /**
+   * @param {Entry} now
+   * @param {number} answered the count of the batch that returned the entry
+   */
+  const record = (now, answered) => {
+    const rest = Math.max(now.restored - progress.entry.restored - answered, 0);
+    const guessed = unanswered ? rest : 0;
+    if (answered + guessed > 0) failures = 0;
+    progress.restored += answered + guessed;
+    progress.guessed += guessed;
+    progress.others += rest - guessed;
+    Object.assign(progress, { entry: now, uncertain: false });
   };
 
   const sendBatch = async () => {
@@ -48,7 +66,8 @@ export async function restore(entry, { to, limit = Infinity }, signal, onProgres
     const batch = await post(`${entryPath(entry)}/restore`, body);
     ({ next, upto } = batch);
     Object.assign(progress, { reason: batch.reason ?? progress.reason, error: undefined });
-    record(batch.entry);
+    record(batch.entry, batch.restored);
+    unanswered = false;
   };
 
   /** Reads the entry after a failed batch, and reports whether the restore can go on. */
@@ -56,7 +75,7 @@ export async function restore(entry, { to, limit = Infinity }, signal, onProgres
     for (; !signal.aborted; onProgress(progress)) {
       if (isTemporary(progress.error)) await new Promise((done) => setTimeout(done, RETRY_MS));
       try {
-        record(await get(entryPath(entry), { exact: true }));
+        record(await get(entryPath(entry), { exact: true }), 0);
         if (isNotFound(progress.error)) progress.missing = 'queue';
         return isTemporary(progress.error) && ++failures < MAX_FAILED_BATCHES;
       } catch (error) {
@@ -73,6 +92,7 @@ export async function restore(entry, { to, limit = Infinity }, signal, onProgres
     try {
       await sendBatch();
     } catch (error) {
+      unanswered = true;
       Object.assign(progress, { error, uncertain: true });
       onProgress(progress);
       if (!(await recount())) break;

@@ -4,7 +4,7 @@ import { del, get } from '../../lib/api.js';
 import { h } from '../../lib/dom.js';
 import { plural } from '../../lib/format.js';
 import { askDialog, leaveFor, openWith } from '../admin/parts.js';
-import { entryPath } from './links.js';
+import { entryPath, nameOf, sourceOf } from './links.js';
 
 /**
  * Reads the count again, and asks before it deletes an entry.
@@ -12,7 +12,7 @@ import { entryPath } from './links.js';
  * @param {Entry} entry
  */
 export function deleteEntry(page, entry) {
-  const { id, queue } = entry;
+  const [id, name] = [entry.id, nameOf(entry)];
   /** @type {Promise<Entry>} */
   const current = get(entryPath(entry));
   openWith(page, current, ({ messages, reason }) =>
@@ -23,12 +23,13 @@ export function deleteEntry(page, entry) {
         {},
         'This permanently deletes ',
         h('strong', {}, plural(messages, 'message')),
-        ' of queue ',
-        h('bdi', {}, queue),
-        reason === 'delivery_limit' && ', and any that join the entry before you confirm',
+        ` of ${sourceOf(entry)} `,
+        h('bdi', {}, name),
+        !['purged', 'deleted'].includes(reason) &&
+          ', and any that join the entry before you confirm',
         '. It cannot be undone.',
       ),
-      typeName: queue,
+      typeName: name,
       submit: 'Delete for good',
       action: async () => {
         /** @type {{deleted: number}} */

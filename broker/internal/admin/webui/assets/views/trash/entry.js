@@ -14,6 +14,7 @@ import { detailDialog } from '../messages/detail.js';
 import { messageResults } from '../messages/results.js';
 import { reasonLabel } from '../queues/discards.js';
 import { deleteEntry } from './delete.js';
+import { nameOf, sourceOf } from './links.js';
 import { restoreEntry } from './restore.js';
 
 /** @type {[string, string]} */
@@ -44,9 +45,9 @@ export default async function entryView(page) {
     button('Delete for good', () => deleteEntry(page, entry), { kind: 'danger' }),
   ];
   return [
-    heading(entry.queue, {
+    heading(nameOf(entry), {
       parent: PARENT,
-      subtitle: `${reasonLabel(entry.reason)}: entry ${entry.id} in the trash of vhost ${vhost}`,
+      subtitle: `${reasonLabel(entry.reason)}: entry ${entry.id} in the trash of vhost ${vhost}, from this ${sourceOf(entry)}`,
       actions: buttons,
     }),
     page.live(load, (now) => {

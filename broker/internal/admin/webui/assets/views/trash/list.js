@@ -15,16 +15,17 @@ import { table } from '../../ui/table.js';
 import { actionsColumn, vhostLink } from '../admin/parts.js';
 import { reasonLabel } from '../queues/discards.js';
 import { deleteEntry } from './delete.js';
-import { trashLink } from './links.js';
+import { nameOf, sourceOf, trashLink } from './links.js';
 import { restoreEntry } from './restore.js';
 
 /** @type {Column<Entry>[]} */
 const COLUMNS = [
   { label: 'ID', optional: true, cell: (e) => e.id },
   {
-    label: 'Queue',
+    label: 'Source',
     cell: (e) => [
-      link(path`#/trash/${e.vhost}/${e.id}`, e.queue),
+      link(path`#/trash/${e.vhost}/${e.id}`, nameOf(e)),
+      sourceOf(e) !== 'queue' && h('span', { class: 'muted' }, ` (${sourceOf(e)})`),
       vhostOnPhone(e.vhost),
       onPhone(`${reasonLabel(e.reason)}, ${ago(e.started)}`),
     ],
@@ -43,12 +44,12 @@ export default function trashView(page) {
   const subtitle =
     vhost && queue
       ? [
-          'Entries of queue ',
+          'Entries of ',
           h('bdi', {}, visibleEnds(queue)),
           ` in vhost ${vhost}. `,
           trashLink('Show all'),
         ]
-      : 'Messages that were purged, were deleted with their queue, or exceeded a delivery limit';
+      : 'Removed messages that can be restored';
   /** @param {AbortSignal} signal */
   const load = async (signal) => {
     const query = { columns: 'name,trash_ms', disable_stats: true };
@@ -92,7 +93,7 @@ function entryTable(page, rows) {
   if (rows.length === 0) {
     return emptyState(
       'No entries',
-      'The trash keeps only messages of durable queues, for a limited time and in spare disk space.',
+      'The trash keeps messages for a limited time and in spare disk space.',
     );
   }
   /** @type {Column<Entry>} */

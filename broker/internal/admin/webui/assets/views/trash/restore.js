@@ -20,7 +20,7 @@ import { isFiltered } from '../messages/filter.js';
 import { progressReport, reasonText, report } from '../messages/move-report.js';
 import { filterIn } from '../messages/results.js';
 import { restore } from './batches.js';
-import { entryPath } from './links.js';
+import { entryPath, nameOf, sourceOf } from './links.js';
 
 /**
  * @param {Page} page
@@ -28,7 +28,7 @@ import { entryPath } from './links.js';
  */
 export function restoreEntry(page, entry) {
   const to = textField('Restore to queue', {
-    value: entry.queue,
+    value: sourceOf(entry) === 'queue' ? entry.queue : '',
     required: true,
     suggest: (text) => suggestNames(path`api/queues/${entry.vhost}`, text),
   });
@@ -65,7 +65,7 @@ export function restoreEntry(page, entry) {
     stopButton.focus();
     const result = await restore(current, request, signal, (p) => show(running(p), true));
     const [tone, ...details] = outcome(result, request);
-    show(report(tone, summary(result), details), false);
+    show(report(tone, summary(result), [details, othersNote(result)]), false);
     inputs.disabled = submitButton.hidden =
       result.missing === 'entry' || result.entry.messages === 0;
     cancelButton.textContent = 'Close';
@@ -77,7 +77,7 @@ export function restoreEntry(page, entry) {
   };
 
   const { dialog, submitButton, cancelButton } = formDialog({
-    title: `Restore entry ${entry.id} of queue ${entry.queue}`,
+    title: `Restore entry ${entry.id} of ${sourceOf(entry)} ${nameOf(entry)}`,
     content: [inputs, status],
     submit: 'Restore',
     action,
@@ -121,6 +121,15 @@ function summary({ restored, wanted, uncertain }) {
   return `Restored ${least}${count(restored)} of ${plural(wanted, 'message')}.`;
 }
 
+/** @param {Progress} progress */
+function othersNote({ others, guessed }) {
+  const doubt = ` A response was lost, so up to ${count(guessed)} of those counted here may be its too.`;
+  return (
+    others > 0 &&
+    h('p', {}, `Another restore took ${plural(others, 'message')} meanwhile.`, guessed > 0 && doubt)
+  );
+}
+
 /**
  * Returns the tone and the details of a result. It is good only if the entry is empty, or if the
  * limit accounts for what remains.
@@ -129,11 +138,11 @@ function summary({ restored, wanted, uncertain }) {
  * @returns {[Tone, ...Child[]]}
  */
 function outcome(progress, { to, limit }) {
-  const { entry, restored, wanted, reason, error, missing } = progress;
+  const { entry, restored, others, wanted, reason, error, missing } = progress;
   /** @type {(...content: Child[]) => Child} */
   const p = (...content) => h('p', {}, content);
   if (missing === 'entry') {
-    const lost = `up to ${count(wanted - restored)} of these messages are lost`;
+    const lost = `up to ${count(Math.min(wanted - restored, entry.messages))} of these messages are lost`;
     return ['danger', p(`The entry has ended or was deleted during the restore, so ${lost}.`)];
   }
   const remaining = progress.uncertain
@@ -141,7 +150,7 @@ function outcome(progress, { to, limit }) {
     : entry.messages > 0 &&
       p(`${plural(entry.messages, 'message remains', 'messages remain')} in the entry.`);
   if (missing === 'queue') return ['danger', missingQueue(entry, to), remaining];
-  if (restored >= wanted && !reason) {
+  if ((restored >= wanted && !reason) || (entry.messages === 0 && restored + others >= wanted)) {
     const complete = entry.messages === 0 || restored === limit;
     return [complete ? 'good' : 'warning', p('Open queue ', queueLink(entry.vhost, to)), remaining];
   }
@@ -158,7 +167,8 @@ function outcome(progress, { to, limit }) {
  * @param {Entry} entry
  * @param {string} to
  */
-function missingQueue({ vhost, queue, arguments: former }, to) {
+function missingQueue(entry, to) {
+  const { vhost, queue, arguments: former } = entry;
   const had = Object.keys(former).length > 0;
   return [
     h(
@@ -168,7 +178,15 @@ function missingQueue({ vhost, queue, arguments: former }, to) {
       h('bdi', {}, to),
       '. Declare it, or choose another queue.',
     ),
-    h('p', {}, 'Queue ', h('bdi', {}, queue), had ? ' had these arguments:' : ' had no arguments.'),
-    had && keyValues(former),
+    sourceOf(entry) === 'queue' && [
+      h(
+        'p',
+        {},
+        'Queue ',
+        h('bdi', {}, queue),
+        had ? ' had these arguments:' : ' had no arguments.',
+      ),
+      had && keyValues(former),
+    ],
   ];
 }

@@ -15,6 +15,7 @@ import {
   openWith,
   splitTags,
 } from '../admin/parts.js';
+import { lossNotice, previewRemoval } from '../trash/preview.js';
 import { trashTimeField, trashTimeText } from './trash-time.js';
 
 /** @type {Map<Vhost['delay_header'], string>} */
@@ -120,21 +121,31 @@ export function deleteVhost(page, name) {
     loadVhost(name),
     countOf(path`api/queues/${name}`),
     countOf(path`api/vhosts/${name}/connections`),
+    previewRemoval(name, 'delete_vhost'),
   ]);
-  openWith(page, contents, ([{ messages = 0, messages_delayed = 0 }, queues, connections]) =>
-    askDialog(page, {
-      title: `Delete the vhost ${name}?`,
-      content:
-        `This deletes ${plural(queues, 'queue')} and ${plural(messages + messages_delayed, 'message')}, ` +
-        'with all exchanges, bindings, policies, shovels, limits and permissions of the vhost. ' +
-        `It closes ${plural(connections, 'connection')}, and cannot be undone.`,
-      typeName: name,
-      submit: 'Delete',
-      action: async () => {
-        await del(path`api/vhosts/${name}`);
-        leaveFor(page, '#/vhosts');
-        return `Deleted the vhost ${name}.`;
-      },
-    }),
+  openWith(
+    page,
+    contents,
+    ([{ messages = 0, messages_delayed = 0 }, queues, connections, preview]) =>
+      askDialog(page, {
+        title: `Delete the vhost ${name}?`,
+        content: [
+          h(
+            'p',
+            {},
+            `This deletes ${plural(queues, 'queue')} and ${plural(messages + messages_delayed, 'message')}, ` +
+              'with all exchanges, bindings, policies, shovels, limits and permissions of the vhost. ' +
+              `It closes ${plural(connections, 'connection')}, and cannot be undone.`,
+          ),
+          lossNotice(preview),
+        ],
+        typeName: name,
+        submit: 'Delete',
+        action: async () => {
+          await del(path`api/vhosts/${name}`);
+          leaveFor(page, '#/vhosts');
+          return `Deleted the vhost ${name}.`;
+        },
+      }),
   );
 }
