@@ -23,12 +23,15 @@ var discardMeanings = map[string]string{
 	"maxlen":                 "the queue was full, and has no dead-letter exchange",
 	"retention":              "the stream's retention removed them",
 	"duplicate":              "an earlier message had the same deduplication header",
-	"dead_letter_unroutable": "no queue accepted them as dead letters",
+	"dead_letter_unroutable": "no queue accepted them as dead letters; the trash may have them",
+	"over_limit":             "a shorter retention or a lower length limit evicted them; the trash may have them",
+	"shovel_unroutable":      "a shovel dropped them, because no queue accepted them; the trash may have them",
+	"selected":               "an operator deleted them; the trash may have them",
 	"erased":                 "an operator deleted them",
 	"corrupt":                "an operator deleted them because they were corrupt",
 	"replaced":               "a job with the same x-delay-id replaced them",
 	"cancelled":              "a message with x-delay-cancel cancelled them",
-	"transient":              "they were transient, and the whole cluster restarted",
+	"transient":              "they were transient, and the whole cluster restarted; the trash may have them",
 }
 
 // discardCounts is the field "discarded" of a queue in the management API.

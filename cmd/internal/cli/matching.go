@@ -24,7 +24,7 @@ type queueSelection struct {
 	adminTarget
 	Queue    string `arg:"" optional:"" help:"Queue name."`
 	Matching string `placeholder:"REGEX" help:"Instead of one queue, select those whose name matches this regular expression. The command lists them and asks before it changes them."`
-	Yes      bool   `help:"Change the queues that --matching selects without asking."`
+	Yes      bool   `help:"Do not ask before changing the queues that --matching selects, or before removing messages that the trash cannot keep."`
 }
 
 // Validate is Kong's hook.
@@ -42,6 +42,7 @@ func (s *queueSelection) Validate() error {
 type queueAction struct {
 	verb, done        string
 	method, suffix    string // suffix follows the queue's path
+	removal           string // the action of its preview, if it removes messages
 	streams           bool   // it applies to streams too
 	ifEmpty, ifUnused bool
 }
@@ -66,7 +67,15 @@ type queueOutcome struct {
 }
 
 // removes reports whether the action removes messages.
-func (a *queueAction) removes() bool { return a.method == http.MethodDelete }
+func (a *queueAction) removes() bool { return a.removal != "" }
+
+// removed returns how many messages of a queue the action removes.
+func (a *queueAction) removed(q *matchedQueue) uint64 {
+	if a.removal == "purge" {
+		return q.Ready + q.Scheduled
+	}
+	return q.Ready + q.Scheduled + q.Unacked
+}
 
 // exclusion returns why the action would be refused for a queue, or "".
 func (a *queueAction) exclusion(q *matchedQueue) string {
@@ -136,18 +145,31 @@ func (s *queueSelection) changeMatching(ctx context.Context, std Streams, a queu
 	if a.removes() && queues[0].Upto == "" {
 		warn(std.Err, "below feature level 28, messages that arrive after this preview are removed too")
 	}
+	var preview removalPreview
+	if a.removes() {
+		preview = s.previewRemoval(ctx, s.removalOf(a, queues))
+		warnAll(std.Err, preview.Losses)
+	}
 	if !s.Yes {
-		if keyboard(std.In) == nil {
-			return usageErrorf("nothing was changed: add --yes to %s these queues", a.verb)
-		}
-		if err := confirm(ctx, std.In, std.Err, "Do you want to "+a.verb+" these queues?"); err != nil {
+		if err := confirmTask(ctx, std, a.verb+" these queues"); err != nil {
 			return err
 		}
 	}
-	if a.removes() {
-		defer pointToTrash(std.Err)
+	if err = a.report(std, queues, a.apply(ctx, api, s.Vhost, queues)); err == nil {
+		preview.pointToTrash(std)
 	}
-	return a.report(std, queues, a.apply(ctx, api, s.Vhost, queues))
+	return err
+}
+
+// removalOf describes an action on the matching queues for its preview.
+func (s *queueSelection) removalOf(a queueAction, queues []matchedQueue) removal {
+	var messages uint64
+	request := removalRequest{Action: a.removal}
+	for _, q := range queues {
+		request.Names, messages = append(request.Names, q.Name), messages+a.removed(&q)
+	}
+	return removal{removalRequest: request, vhost: s.Vhost, yes: s.Yes,
+		atRisk: func(context.Context) string { return describeMessages(messages) }}
 }
 
 // applicable removes the queues for which the action would be refused, and warns of them.

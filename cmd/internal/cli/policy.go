@@ -27,6 +27,7 @@ type setPolicy struct {
 	ApplyTo  string            `default:"all" enum:"all,queues,classic_queues,quorum_queues,streams,exchanges" help:"Objects the policy applies to: all, queues, classic_queues, quorum_queues, streams or exchanges."`
 	Priority int64             `placeholder:"N" help:"Policy priority. The highest-priority matching policy applies."`
 	Operator bool              `help:"Set an operator policy, which caps ordinary policies and queue arguments."`
+	Yes      bool              `help:"Do not ask before evicting messages or ending dead-lettering."`
 }
 
 // Run sets the policy.
@@ -36,9 +37,9 @@ func (s *setPolicy) Run(ctx context.Context, std Streams) error {
 	if err != nil {
 		return err
 	}
-	change := policyChange{Pattern: s.Pattern, ApplyTo: s.ApplyTo, Priority: s.Priority}
+	change := policyChange{name: s.Name, operator: s.Operator, yes: s.Yes, Pattern: s.Pattern, ApplyTo: s.ApplyTo, Priority: s.Priority}
 	change.Definition, _ = json.Marshal(settings.table) // the broker refuses what JSON cannot hold
-	return s.changePolicy(ctx, std, s.Operator, s.Name, change, func(ctx context.Context, conn *client.Connection) error {
+	return s.changePolicy(ctx, std, change, func(ctx context.Context, conn *client.Connection) error {
 		ch, err := conn.Channel(ctx)
 		if err != nil {
 			return err
@@ -67,12 +68,13 @@ type deletePolicy struct {
 	adminTarget
 	Name     string `arg:"" help:"Policy name."`
 	Operator bool   `help:"Delete an operator policy."`
+	Yes      bool   `help:"Do not ask before evicting messages or ending dead-lettering."`
 }
 
 // Run deletes the policy.
 func (d *deletePolicy) Run(ctx context.Context, std Streams) error {
-	change := policyChange{Delete: true}
-	return d.changePolicy(ctx, std, d.Operator, d.Name, change, func(ctx context.Context, conn *client.Connection) error {
+	change := policyChange{name: d.Name, operator: d.Operator, yes: d.Yes, Delete: true}
+	return d.changePolicy(ctx, std, change, func(ctx context.Context, conn *client.Connection) error {
 		if err := conn.DeletePolicy(ctx, d.Operator, d.Name); err != nil {
 			return err
 		}

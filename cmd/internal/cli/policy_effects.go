@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"maps"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/warrenmq/warren/client"
 	"github.com/warrenmq/warren/cmd/internal/remote/adminapi"
+	"github.com/warrenmq/warren/protocol/native"
 )
 
 // policyChange is the body of a request for a preview.
@@ -20,14 +22,23 @@ type policyChange struct {
 	ApplyTo    string          `json:"apply-to,omitempty"`
 	Priority   int64           `json:"priority"`
 	Definition json.RawMessage `json:"definition,omitempty"`
+
+	name          string
+	operator, yes bool
 }
 
-// changePolicy calls apply, and prints the effects of the change if it succeeds. apply uses the
-// native protocol, so only the warnings depend on the management API.
-func (t *adminTarget) changePolicy(ctx context.Context, std Streams, operator bool, name string, change policyChange,
-	apply requestFunc) error {
+// changePolicy calls apply once the user has confirmed what the change loses, and prints its other effects
+// if it succeeds. apply uses the native protocol, so only the preview depends on the management API.
+func (t *adminTarget) changePolicy(ctx context.Context, std Streams, change policyChange, apply requestFunc) error {
 	return t.withConnection(ctx, func(conn *client.Connection) error {
-		effects := t.previewPolicy(ctx, operator, name, change)
+		losses, effects := t.previewPolicy(ctx, conn, change)
+		task := "set policy " + change.name
+		if change.Delete {
+			task = "delete policy " + change.name
+		}
+		if err := confirmLosses(ctx, std, losses, change.yes, task); err != nil {
+			return err
+		}
 		err := t.timed(ctx, conn, apply)
 		if err == nil {
 			warnAll(std.Err, effects)
@@ -36,23 +47,49 @@ func (t *adminTarget) changePolicy(ctx context.Context, std Streams, operator bo
 	})
 }
 
-func (t *adminTarget) previewPolicy(ctx context.Context, operator bool, name string, change policyChange) []string {
-	ctx, cancel := context.WithTimeout(ctx, adviceTimeout)
-	defer cancel()
+// previewPolicy returns what the user must confirm, and the other effects of a change.
+func (t *adminTarget) previewPolicy(ctx context.Context, conn *client.Connection, change policyChange) (losses, effects []string) {
 	resource := "policies"
-	if operator {
+	if change.operator {
 		resource = "operator-policies"
 	}
 	t.tag = "policymaker"
-	var preview struct{ Warnings []string }
-	api, err := t.admin(ctx)
-	if err == nil {
-		err = api.WithoutWaiting().Do(ctx, http.MethodPost, adminapi.Path(resource, t.Vhost, name, "preview"), change, &preview)
+	var preview struct{ Losses, Warnings []string }
+	err := t.askForPreview(ctx, change.yes, adminapi.Path(resource, t.Vhost, change.name, "preview"), change, &preview)
+	switch status := adminapi.Status(err); {
+	case status == http.StatusNotFound, status == http.StatusBadRequest && !strings.HasPrefix(err.Error(), tlsRequired):
+		return nil, nil // the change itself is refused for the same reason
+	case err == nil && preview.Losses != nil:
+		return preview.Losses, preview.Warnings
+	case err == nil:
+		err = errors.New("the leader's release does not predict lost messages")
 	}
-	if err != nil && adminapi.Status(err) != http.StatusNotFound { // older releases lack the route
-		return []string{"the effect on queues was not checked: " + err.Error()}
+	unchecked := []string{"the effect on queues was not checked: " + err.Error()}
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	if change.mayLose(ctx, conn) {
+		return unchecked, preview.Warnings
 	}
-	return preview.Warnings
+	return nil, append(preview.Warnings, unchecked...)
+}
+
+// mayLose reports whether the new policy, or one that could gain or lose a queue through the change, has a
+// key that limits or dead-letters messages.
+func (c *policyChange) mayLose(ctx context.Context, conn *client.Connection) bool {
+	matters := func(definition map[string]any) bool {
+		return slices.ContainsFunc([]string{"max-length", "max-length-bytes", "max-age", "overflow", "dead-letter-exchange",
+			"dead-letter-strategy"}, func(key string) bool { return definition[key] != nil })
+	}
+	var own map[string]any
+	_ = json.Unmarshal(c.Definition, &own) // a deletion has none
+	list := conn.Policies
+	if c.operator {
+		list = conn.OperatorPolicies
+	}
+	return matters(own) || absent != findRow(ctx, list, "", func(r native.PolicyRow) bool {
+		definition, err := native.DecodeTable(r.Definition)
+		return err != nil || matters(definition)
+	})
 }
 
 // queuePolicies holds the fields of policyColumns.

@@ -16,7 +16,7 @@ import (
 )
 
 type trashCommand struct {
-	List    listTrash    `cmd:"" help:"List the purges, deletions and messages over a delivery limit that can be restored."`
+	List    listTrash    `cmd:"" help:"List the removed messages that can be restored."`
 	Peek    peekTrash    `cmd:"" help:"Show the messages of an entry in the trash."`
 	Restore restoreTrash `cmd:"" help:"Move the messages of an entry in the trash to the end of their queue, or of another one."`
 	Delete  deleteTrash  `cmd:"" help:"Delete an entry in the trash for good."`
@@ -25,7 +25,8 @@ type trashCommand struct {
 // trashEntry is an entry in the management API.
 type trashEntry struct {
 	ID                 uint64
-	Queue, Reason      string
+	Source             string // queue, exchange or session; "" from an older leader
+	Queue, Reason      string // Queue is the name of the source
 	Arguments          json.RawMessage
 	Messages, Restored uint64
 	Bytes              uint64 `json:"message_bytes"`
@@ -34,10 +35,21 @@ type trashEntry struct {
 	encoded json.RawMessage
 }
 
+// source returns the kind of object that the messages have left.
+func (e *trashEntry) source() string { return cmp.Or(e.Source, "queue") }
+
+// origin names the object that the messages have left.
+func (e *trashEntry) origin() string {
+	if e.source() == "exchange" {
+		return "exchange " + exchangeLabel(e.Queue)
+	}
+	return e.source() + " " + e.Queue
+}
+
 // trashTarget selects entries in the trash of a vhost.
 type trashTarget struct {
 	adminTarget
-	Queue string `arg:"" optional:"" help:"Name of the queue that the messages have left."`
+	Queue string `arg:"" optional:"" help:"Name of the queue, exchange or MQTT session that the messages have left."`
 
 	api *adminapi.Client
 }
@@ -86,22 +98,22 @@ func (t *trashTarget) choose(ctx context.Context, std Streams, id *uint64, all b
 		list, what = slices.DeleteFunc(list, func(e *trashEntry) bool { return e.ID != *id }), fmt.Sprint("entry ", *id)
 	}
 	if t.Queue != "" {
-		what += " for queue " + t.Queue
+		what += " for " + t.Queue
 	}
 	switch {
 	case len(list) == 0:
 		return nil, fmt.Errorf("the trash of virtual host %s has no %s; see warren trash list", t.Vhost, what)
 	case len(list) > 1 && !all:
-		return nil, cmp.Or(printTrash(std.Err, list), usageErrorf("queue %s has %d entries: choose with %s", t.Queue, len(list), remedy))
+		return nil, cmp.Or(printTrash(std.Err, list), usageErrorf("%s has %d entries: choose with %s", t.Queue, len(list), remedy))
 	}
 	slices.Reverse(list)
 	return list, nil
 }
 
 func printTrash(out io.Writer, list []*trashEntry) error {
-	t := newTable(out, "ID", "QUEUE", "REASON", "MESSAGES", "BYTES", "REMOVED", "ENDS-IN")
+	t := newTable(out, "ID", "SOURCE", "NAME", "REASON", "MESSAGES", "BYTES", "REMOVED", "ENDS-IN")
 	for _, e := range list {
-		t.row(e.ID, e.Queue, e.Reason, e.Messages, units.FormatSize(e.Bytes), ago(e.Started), roughDuration(time.Until(e.Ends)))
+		t.row(e.ID, e.source(), e.Queue, e.Reason, e.Messages, units.FormatSize(e.Bytes), ago(e.Started), roughDuration(time.Until(e.Ends)))
 	}
 	return t.flush()
 }
@@ -111,13 +123,6 @@ func roughDuration(d time.Duration) string {
 }
 
 func ago(t time.Time) string { return roughDuration(time.Since(t)) + " ago" }
-
-// pointToTrash tells the user of a terminal where removed messages may be.
-func pointToTrash(stderr io.Writer) {
-	if isTerminal(stderr) {
-		_ = printLine(stderr, "an administrator may be able to undo this; see warren trash list")
-	}
-}
 
 type listTrash struct {
 	trashTarget
@@ -186,7 +191,7 @@ type deleteTrash struct {
 	trashTarget
 	ID  *uint64 `name:"id" xor:"entries" placeholder:"ID" help:"ID of the entry. It or --all is required if the queue has several."`
 	All bool    `xor:"entries" help:"Delete all entries of the queue or, without a queue, of the virtual host."`
-	Yes bool    `help:"Delete all entries of the virtual host without asking."`
+	Yes bool    `help:"Do not ask before deleting the entries."`
 }
 
 // Run deletes entries.
@@ -195,7 +200,7 @@ func (d *deleteTrash) Run(ctx context.Context, std Streams) error {
 	if err != nil {
 		return err
 	}
-	if d.All && d.Queue == "" && !d.Yes {
+	if !d.Yes {
 		if err := confirmDeletion(ctx, std, list); err != nil {
 			return err
 		}
@@ -204,9 +209,9 @@ func (d *deleteTrash) Run(ctx context.Context, std Streams) error {
 		var got struct{ Deleted uint64 }
 		err := d.api.Do(ctx, http.MethodDelete, d.path(e), nil, &got) // IDs are not reused, so it may be repeated
 		if adminapi.Status(err) == http.StatusNotFound {
-			err = printLine(std.Out, "entry %d of queue %s is no longer in the trash", e.ID, e.Queue)
+			err = printLine(std.Out, "entry %d of %s is no longer in the trash", e.ID, e.origin())
 		} else if err == nil {
-			err = printLine(std.Out, "deleted entry %d with %d messages of queue %s", e.ID, got.Deleted, e.Queue)
+			err = printLine(std.Out, "deleted entry %d with %d messages of %s", e.ID, got.Deleted, e.origin())
 		}
 		if err != nil {
 			return err
@@ -217,8 +222,12 @@ func (d *deleteTrash) Run(ctx context.Context, std Streams) error {
 
 // confirmDeletion lists entries, and asks whether to delete them. It fails without a terminal.
 func confirmDeletion(ctx context.Context, std Streams, list []*trashEntry) error {
-	if err := printTrash(std.Err, list); err != nil || keyboard(std.In) == nil {
-		return cmp.Or(err, usageErrorf("nothing was changed: add --yes to delete these entries"))
+	if err := printTrash(std.Err, list); err != nil {
+		return err
 	}
-	return confirm(ctx, std.In, std.Err, "Do you want to delete these entries for good?")
+	var messages uint64
+	for _, e := range list {
+		messages += e.Messages
+	}
+	return confirmTask(ctx, std, fmt.Sprintf("delete %d messages for good", messages))
 }

@@ -20,7 +20,7 @@ type restoreTrash struct {
 	trashTarget
 	ID    *uint64 `name:"id" xor:"entries" placeholder:"ID" help:"ID of the entry. It or --all is required if the queue has several."`
 	All   bool    `xor:"entries" help:"Restore all entries of the queue, oldest first."`
-	To    string  `nonempty:"" placeholder:"QUEUE" help:"Restore the messages to this queue instead of the one that they have left."`
+	To    string  `nonempty:"" placeholder:"QUEUE" help:"Restore the messages to this queue instead of the one that they have left. It is required if they have left an exchange or an MQTT session."`
 	Limit *uint64 `placeholder:"N" help:"Restore at most N messages, and leave the others in the trash."`
 }
 
@@ -39,6 +39,11 @@ func (r *restoreTrash) Run(ctx context.Context, std Streams) error {
 	list, err := r.choose(ctx, std, r.ID, r.All, "--id or --all")
 	if err != nil {
 		return err
+	}
+	for _, e := range list {
+		if r.To == "" && e.source() != "queue" {
+			return usageErrorf("the messages of entry %d have left %s: choose a queue for them with --to", e.ID, e.origin())
+		}
 	}
 	r.To = cmp.Or(r.To, list[0].Queue)
 	var total uint64
@@ -66,61 +71,109 @@ type trashStep struct {
 	Next  uint64 `json:"next"`
 	Upto  uint64 `json:"upto"`
 
-	Reason string      `json:"reason,omitempty"`
-	Entry  *trashEntry `json:"entry,omitempty"`
+	Restored uint64      `json:"restored,omitempty"`
+	Reason   string      `json:"reason,omitempty"`
+	Entry    *trashEntry `json:"entry,omitempty"`
 }
 
-// restore restores that many messages of an entry, and returns how many it has. It counts by the entry's
-// own total, which includes the steps whose responses were lost.
-func (r *restoreTrash) restore(ctx context.Context, std Streams, e *trashEntry, wanted uint64) (n uint64, _ error) {
-	step, now, reason, shown := trashStep{To: r.To, Next: 1}, *e, "", time.Now()
-	for lost := 0; step.Next != 0 && n < wanted; {
+// restoreTally divides the growth of an entry's total of restored messages between this command and others.
+type restoreTally struct {
+	entry       trashEntry // as last read
+	own, others uint64
+	guessed     uint64 // the part of own that no response has confirmed
+	unanswered  bool   // a step since the last response has failed, and may have restored messages
+}
+
+// record takes the entry as it is now, and the count of the step that returned it, if any. It attributes
+// any further growth to an unanswered step.
+func (t *restoreTally) record(now trashEntry, restored uint64) {
+	rest := now.Restored - min(t.entry.Restored+restored, now.Restored)
+	if t.entry, t.own = now, t.own+restored; t.unanswered {
+		t.own, t.guessed = t.own+rest, t.guessed+rest
+	} else {
+		t.others += rest
+	}
+}
+
+func (t *restoreTally) warnOfOthers(std Streams) {
+	if t.others == 0 {
+		return
+	}
+	warn(std.Err, fmt.Sprintf("another command restored %d messages of entry %d meanwhile", t.others, t.entry.ID))
+	if t.guessed > 0 {
+		warn(std.Err, fmt.Sprintf("a response was lost, so up to %d of the messages counted here may be the other command's", t.guessed))
+	}
+}
+
+// restore restores that many messages of an entry, and returns how many its own steps have restored.
+func (r *restoreTrash) restore(ctx context.Context, std Streams, e *trashEntry, wanted uint64) (uint64, error) {
+	step, tally, reason, shown := trashStep{To: r.To, Next: 1}, &restoreTally{entry: *e}, "", time.Now()
+	defer tally.warnOfOthers(std)
+	for lost := 0; step.Next != 0 && tally.own < wanted; {
 		var got trashStep
-		step.Limit = wanted - n
+		before := tally.own
+		step.Limit = wanted - before
 		err := r.api.Change(ctx, http.MethodPost, r.path(e, "restore"), step, &got)
 		if err == nil {
-			now, reason = *got.Entry, cmp.Or(got.Reason, reason)
+			tally.record(*got.Entry, got.Restored)
+			tally.unanswered, reason = false, cmp.Or(got.Reason, reason)
 			step.Next, step.Upto = got.Next, got.Upto
 		} else if errors.Is(err, adminapi.ErrMayHaveChanged) && lost < maxLostSteps {
-			err = r.api.Get(ctx, r.path(e), &now)
+			err = r.recount(ctx, tally)
 			lost++
 		}
 		if err != nil {
-			return r.explain(ctx, e, n, err)
+			err = r.explain(ctx, e, tally, err)
+			return tally.own, err
 		}
-		if now.Restored-e.Restored > n {
-			n, lost = now.Restored-e.Restored, 0
+		if tally.own > before {
+			lost = 0
 		}
-		if time.Since(shown) >= progressInterval && n < wanted {
+		if time.Since(shown) >= progressInterval && tally.own < wanted {
 			shown = time.Now()
-			_ = printLine(std.Err, "restored %d messages to queue %s so far", n, r.To)
+			_ = printLine(std.Err, "restored %d messages to queue %s so far", tally.own, r.To)
 		}
 	}
+	n, all, left := tally.own, tally.own+tally.others, tally.entry.Messages
 	switch {
-	case n >= wanted && reason == "":
+	case n >= wanted && reason == "", left == 0 && all >= wanted:
 		return n, nil
-	case now.Messages == 0:
-		return n, fmt.Errorf("%d messages of entry %d were removed before they were restored", wanted-min(n, wanted), e.ID)
+	case left == 0:
+		return n, fmt.Errorf("%d messages of entry %d were removed before they were restored", wanted-all, e.ID)
 	case strings.HasPrefix(reason, "QUEUE_FULL"):
 		reason += "; repeat the command when it has capacity, or choose another queue with --to"
 	}
-	return n, fmt.Errorf("%d messages remain in entry %d: %s", now.Messages, e.ID, cmp.Or(reason, "repeat the command"))
+	return n, fmt.Errorf("%d messages remain in entry %d: %s", left, e.ID, cmp.Or(reason, "repeat the command"))
 }
 
-// explain returns the count and the error of a restore that has failed after n messages.
-func (r *restoreTrash) explain(ctx context.Context, e *trashEntry, n uint64, err error) (uint64, error) {
+// recount reads the entry after a step has failed.
+func (r *restoreTrash) recount(ctx context.Context, tally *restoreTally) error {
+	var now trashEntry
+	tally.unanswered = true
+	err := r.api.Get(ctx, r.path(&tally.entry), &now)
+	if err == nil {
+		tally.record(now, 0)
+	}
+	return err
+}
+
+// explain returns the error of a restore that has failed.
+func (r *restoreTrash) explain(ctx context.Context, e *trashEntry, tally *restoreTally, err error) error {
 	if adminapi.Status(err) != http.StatusNotFound {
-		if n > 0 || errors.Is(err, adminapi.ErrMayHaveChanged) {
+		if tally.own > 0 || errors.Is(err, adminapi.ErrMayHaveChanged) {
 			err = fmt.Errorf("%w; no message was lost or duplicated, and the others are still in entry %d", err, e.ID)
 		}
-		return n, err
+		return err
 	}
-	var now trashEntry
-	if failure := r.api.Get(ctx, r.path(e), &now); adminapi.Status(failure) == http.StatusNotFound {
-		return n, fmt.Errorf("entry %d has ended or was deleted during the restore, so up to %d of its messages are lost", e.ID, e.Messages-n)
+	if failure := r.recount(ctx, tally); adminapi.Status(failure) == http.StatusNotFound {
+		return fmt.Errorf("entry %d has ended or was deleted during the restore, so up to %d of its messages are lost",
+			e.ID, tally.entry.Messages)
 	} else if failure != nil {
-		return n, err
+		return err
 	}
-	return now.Restored - e.Restored, fmt.Errorf("virtual host %s has no queue %s: declare it, or choose a queue with --to; "+
-		"the arguments of queue %s were %s", r.Vhost, r.To, e.Queue, e.Arguments)
+	err = fmt.Errorf("virtual host %s has no queue %s: declare it, or choose a queue with --to", r.Vhost, r.To)
+	if e.source() == "queue" {
+		err = fmt.Errorf("%w; the arguments of queue %s were %s", err, e.Queue, e.Arguments)
+	}
+	return err
 }

@@ -98,6 +98,6 @@ func checkApplications(admin *host) {
 		h.run(tutorial.section("Declare the queues").code("sh"))
 		p.start(h, tutorial)
 		h.fail("AMQP_URLS=${AMQP_URLS/amqps/amqp} "+p.command+" publish book", "TLS")
-		h.run("warren delete queue orders") // ends the worker
+		h.run("warren delete queue orders --yes") // ends the worker
 	}
 }
