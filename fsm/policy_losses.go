@@ -9,7 +9,7 @@ import (
 
 // PreviewPolicyLosses predicts the messages that a change of a policy would evict at a time on the
 // cluster clock. Its Losses name all of them, and the queues that would stop dead-lettering.
-func (m *Machine) PreviewPolicyLosses(e PolicyEffects, now int64, bounds TrashBounds) RemovalPreview {
+func (m *Machine) PreviewPolicyLosses(e PolicyEffects, now int64, bounds func() TrashBounds) RemovalPreview {
 	var planned []plannedRemoval
 	var ending removal.Names
 	for number, rules := range e.rules {
@@ -18,10 +18,11 @@ func (m *Machine) PreviewPolicyLosses(e PolicyEffects, now int64, bounds TrashBo
 			if q.rules.DeadLetter && !rules.DeadLetter {
 				ending.Add(q.name)
 			}
-			for _, p := range [...]plannedRemoval{s.planEviction(q, rules, now), s.planWaitingDeadLetters(q, rules)} {
-				if p.sizes.Count > 0 {
-					planned = append(planned, p)
-				}
+			if p := s.planEviction(q, rules, now); p.sizes.Count > 0 {
+				planned = append(planned, p)
+			}
+			if q.rules.RetainDeadLetters && !rules.RetainDeadLetters {
+				planned = append(planned, s.planDying(q))
 			}
 		}
 		m.mu.RUnlock()
@@ -40,7 +41,7 @@ func (m *Machine) PreviewPolicyLosses(e PolicyEffects, now int64, bounds TrashBo
 // planEviction returns the backlog that new rules would evict from q.
 func (s *state) planEviction(q *queue, rules *arguments.Rules, now int64) plannedRemoval {
 	var n uint64
-	p := s.plan(q, q.name, removal.MaxLength)
+	p := s.plan(q, q.name, removal.OverLimit)
 	if q.stream != nil {
 		n, p.estimated = s.beyondRetention(q, rules, now)
 	} else if rules.Limits != q.rules.Limits && rules.Overflow == arguments.DropHead {
@@ -50,15 +51,6 @@ func (s *state) planEviction(q *queue, rules *arguments.Rules, now int64) planne
 		}
 	}
 	p.add(q, n)
-	return p
-}
-
-// planWaitingDeadLetters returns the dead letters that q would stop keeping for their exchange.
-func (s *state) planWaitingDeadLetters(q *queue, rules *arguments.Rules) (p plannedRemoval) {
-	if q.rules.RetainDeadLetters && !rules.RetainDeadLetters {
-		p = s.plan(q, q.name, removal.DeadLetterUnroutable)
-		p.addDying(q)
-	}
 	return p
 }
 

@@ -16,10 +16,6 @@ type RemovalPreview struct {
 	Losses   []string // sentences that an operator should confirm first
 }
 
-// TrashBounds returns the stored bytes and the memory that the trash may use now. It is called without
-// a lock, and only if the answer matters.
-type TrashBounds func() (storedBytes, memory uint64)
-
 // RemovalAction is a kind of removal that an operator asks for.
 type RemovalAction string
 
@@ -58,7 +54,7 @@ func (s *state) plan(q *queue, name string, why removal.Reason) plannedRemoval {
 		p.fate = removal.Final("the trash of the virtual host is off")
 	case !q.durable && !q.isDelayQueue():
 		p.fate = removal.Final("the trash keeps only messages of durable queues")
-	case s.featureLevel < feature.Max:
+	case s.featureLevel < feature.FullTrash:
 		p.fate = removal.Final(fmt.Sprintf("the trash does not keep such messages at feature level %d", s.featureLevel))
 	default:
 		p.fate = removal.Final("the trash does not keep such messages")
@@ -72,10 +68,11 @@ func (p *plannedRemoval) add(q *queue, n uint64) {
 	p.sizes, p.memory = p.sizes.Plus(sizes), p.memory+q.messages.TrashMemory(sizes.Count)
 }
 
-// addDying counts the messages of q that await dead-lettering.
-func (p *plannedRemoval) addDying(q *queue) {
-	bytes := q.messages.DyingBytes()
-	p.sizes = p.sizes.Plus(msgstore.Sizes{Count: q.messages.DyingLen(), Bodies: bytes, Stored: bytes})
+// planDying plans the removal of the messages of q that await dead-lettering, as if no queue accepted them.
+func (s *state) planDying(q *queue) plannedRemoval {
+	p, bytes := s.plan(q, q.name, removal.DeadLetterUnroutable), q.messages.DyingBytes()
+	p.sizes = msgstore.Sizes{Count: q.messages.DyingLen(), Bodies: bytes, Stored: bytes}
+	return p
 }
 
 func (p *plannedRemoval) addAll(queues ...*queue) {
@@ -85,13 +82,15 @@ func (p *plannedRemoval) addAll(queues ...*queue) {
 }
 
 // PreviewRemoval predicts an action on queues or exchanges of a vhost. It ignores those that are missing,
-// or for which the action is refused. Its Losses name only the messages that cannot be restored.
-func (m *Machine) PreviewRemoval(vhostNumber uint64, action RemovalAction, targets []RemovalTarget, bounds TrashBounds) RemovalPreview {
+// or for which the action is refused. Its Losses name only the messages that cannot be restored. It calls
+// bounds without a lock, and only if the result matters.
+func (m *Machine) PreviewRemoval(vhostNumber uint64, action RemovalAction, targets []RemovalTarget,
+	bounds func() TrashBounds) RemovalPreview {
 	var planned []plannedRemoval
 	for _, t := range targets {
-		planned = append(planned, readVhost(m, vhostNumber, func(v *vhost) plannedRemoval {
+		planned = append(planned, readVhost(m, vhostNumber, func(v *vhost) []plannedRemoval {
 			return stateOf(m).planRemoval(v, action, t)
-		}))
+		})...)
 	}
 	preview, report := m.forecast(planned, bounds)
 	delete(report, removal.Trashed)
@@ -101,7 +100,8 @@ func (m *Machine) PreviewRemoval(vhostNumber uint64, action RemovalAction, targe
 	return preview
 }
 
-func (s *state) planRemoval(v *vhost, action RemovalAction, t RemovalTarget) (p plannedRemoval) {
+func (s *state) planRemoval(v *vhost, action RemovalAction, t RemovalTarget) []plannedRemoval {
+	var p plannedRemoval
 	switch q := v.queues[t.Name]; {
 	case action == DeleteDelayed:
 		if q = v.delayQueues[v.exchanges[t.Name]]; q != nil {
@@ -112,21 +112,21 @@ func (s *state) planRemoval(v *vhost, action RemovalAction, t RemovalTarget) (p 
 	case action == DeleteQueues:
 		p = s.plan(q, q.name, removal.Deleted)
 		p.addAll(append(q.hiddenQueues(), q)...)
-		p.addDying(q)
+		return []plannedRemoval{p, s.planDying(q)}
 	case q.stream != nil:
 	case action == PurgeQueues:
 		p = s.plan(q, q.name, removal.Purged)
 		p.add(q, t.Ready)
 		p.addAll(q.scheduled.all()...)
 	case action == DeleteSelected:
-		p = s.plan(q, q.name, removal.Erased)
+		p = s.plan(q, q.name, removal.Selected)
 		p.add(q, t.Ready)
 	}
-	return p
+	return []plannedRemoval{p}
 }
 
 // forecast applies the bounds of the trash to the removals, and sums them up. It leaves Losses empty.
-func (m *Machine) forecast(planned []plannedRemoval, bounds TrashBounds) (preview RemovalPreview, report removal.Report) {
+func (m *Machine) forecast(planned []plannedRemoval, bounds func() TrashBounds) (preview RemovalPreview, report removal.Report) {
 	m.mu.RLock()
 	f := stateOf(m).trash.Forecast(m.root == nil)
 	m.mu.RUnlock()
@@ -141,7 +141,8 @@ func (m *Machine) forecast(planned []plannedRemoval, bounds TrashBounds) (previe
 	}
 	var kept map[uint64]bool
 	if len(entries) > 0 {
-		kept = f.Kept(bounds())
+		b := bounds()
+		kept = f.Kept(m.FeatureLevel(), b.Stored, b.Memory, b.EntryMemory)
 	}
 	report = removal.Report{}
 	for i, p := range planned {

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -11,7 +10,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/tables/trash"
 )
 
-func unboundedTrash() (storedBytes, memory uint64) { return math.MaxInt64, math.MaxInt64 }
+func ampleTrash() TrashBounds { return TrashBounds{1 << 40, 1 << 40, 1 << 40} }
 
 // filledQueue declares a durable queue with n messages of 100 bytes.
 func (w *harness) filledQueue(name string, n int, arguments ...any) uint64 {
@@ -22,9 +21,8 @@ func (w *harness) filledQueue(name string, n int, arguments ...any) uint64 {
 	return r.Queue
 }
 
-func (w *harness) messagesInTrash(now int64, bounds TrashBounds) uint64 {
-	stored, memory := bounds()
-	for _, c := range w.TrashExcess(now, stored, memory) {
+func (w *harness) messagesInTrash(bounds TrashBounds) uint64 {
+	for _, c := range w.TrashExcess(0, bounds) {
 		w.one(c)
 	}
 	return w.TrashTotals().Messages
@@ -47,14 +45,14 @@ func TestPreviewOfADeletionAgreesWithTheTrash(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			w := newHarnessAt(t, c.level)
 			w.filledQueue("q", 100, c.arguments...)
-			bounds := func() (uint64, uint64) { return c.stored, c.memory }
+			bounds := func() TrashBounds { return TrashBounds{c.stored, 1 << 20, c.memory} }
 			p := w.PreviewRemoval(1, DeleteQueues, []RemovalTarget{{Name: "q"}, {Name: "missing"}}, bounds)
 			w.is("the messages", p.Messages, uint64(100))
 			if losses := strings.Join(p.Losses, "\n"); !strings.HasSuffix(losses, c.cause) || (losses == "") != (c.cause == "") {
 				t.Errorf("got the losses %q, want the cause %q", losses, c.cause)
 			}
 			w.one(DeleteQueue{Vhost: 1, Name: "q"})
-			w.is("the messages in the trash", w.messagesInTrash(0, bounds), p.Messages-p.Final)
+			w.is("the messages in the trash", w.messagesInTrash(bounds()), p.Messages-p.Final)
 		})
 	}
 }
@@ -68,7 +66,7 @@ func TestPreviewCountsThePurgesBeyondTheNumberOfEntries(t *testing.T) {
 		purges = append(purges, Purge{Queue: w.filledQueue(name, 1)})
 		targets = append(targets, RemovalTarget{Name: name, Ready: 1})
 	}
-	p := w.PreviewRemoval(1, PurgeQueues, targets, unboundedTrash)
+	p := w.PreviewRemoval(1, PurgeQueues, targets, ampleTrash)
 	w.is("the final messages", p.Final, uint64(5))
 	w.do(purges...)
 	w.is("the messages in the trash", w.TrashTotals().Messages, p.Messages-p.Final)
@@ -96,7 +94,7 @@ func TestPreviewOfAPolicyCountsWhatItEvicts(t *testing.T) {
 		w.filledQueue("q", 100, c.arguments...)
 		effects, r := w.PreviewPolicy(1, PutPolicy{Name: "p", ApplyTo: "all", Definition: encodeTable(c.keys...)})
 		w.is("the refusal", r.Message, "")
-		p := w.PreviewPolicyLosses(effects, stateOf(w.Machine).clock+day, unboundedTrash)
+		p := w.PreviewPolicyLosses(effects, stateOf(w.Machine).clock+day, ampleTrash)
 		w.is(fmt.Sprint("the losses of ", c.keys), strings.Join(p.Losses, "\n"), c.want)
 	}
 }

@@ -26,6 +26,7 @@ var discardMeanings = map[string]string{
 	"dead_letter_unroutable": "no queue accepted them as dead letters; the trash may have them",
 	"over_limit":             "a shorter retention or a lower length limit evicted them; the trash may have them",
 	"shovel_unroutable":      "a shovel dropped them, because no queue accepted them; the trash may have them",
+	"undeliverable":          "its MQTT client could not receive them; the trash may have them",
 	"selected":               "an operator deleted them; the trash may have them",
 	"erased":                 "an operator deleted them",
 	"corrupt":                "an operator deleted them because they were corrupt",

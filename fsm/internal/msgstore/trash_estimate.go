@@ -14,7 +14,7 @@ func (q *Queue) Share(n uint64) Sizes {
 // TrashMemory estimates the index that Batch.Memory would report for n of the live messages.
 func (q *Queue) TrashMemory(n uint64) uint64 {
 	chunks := min(uint64(len(q.chunks)), n)
-	index := min(q.index, chunks*chunkBytes+min(n*packedSlotBytes, defaultPageBytes))
+	index := min(q.index, chunks*chunkBytes+min(n*packedSlotBytes, minTrashPageBytes))
 	return index + chunks*uint64(unsafe.Sizeof(levelPage{}))
 }
 

@@ -65,6 +65,6 @@ func (d *Duties) trashBounds(ctx context.Context) fsm.TrashBounds {
 }
 
 // TrashBounds returns a function that asks the members for the bounds that BoundTrash would apply.
-func (d *Duties) TrashBounds(ctx context.Context) fsm.TrashBounds {
-	return func() (stored, memory uint64) { return d.trashBounds(ctx) }
+func (d *Duties) TrashBounds(ctx context.Context) func() fsm.TrashBounds {
+	return func() fsm.TrashBounds { return d.trashBounds(ctx) }
 }

@@ -30,12 +30,16 @@ func (f Fate) IsFinal() bool { return f != Trashed && f != DeadLettered }
 // Names describes a set of queues, or of exchanges, by its first few names. Its zero value is empty.
 type Names struct {
 	first []string // in alphabetical order
+	last  string
 	Count int
 }
 
-// Add adds a name.
+// Add adds a name, unless it is the one that was added last.
 func (n *Names) Add(name string) {
-	n.Count++
+	if n.Count > 0 && name == n.last {
+		return
+	}
+	n.Count, n.last = n.Count+1, name
 	at, _ := slices.BinarySearch(n.first, name)
 	n.first = slices.Insert(n.first, at, name)[:min(n.Count, maxNamed)]
 }

@@ -27,6 +27,7 @@ const REASONS = {
   session_expired: ['Session expired'],
   session_deleted: ['Session deleted'],
   shovel_unroutable: ['Dropped by a shovel', 'A shovel dropped them, because no queue accepted them.'],
+  undeliverable: ['Undeliverable', 'Their MQTT client could not receive them.'],
   selected: ['Selected for deletion', 'An operator deleted them.'],
   erased: ['Deleted by an operator', 'An operator deleted them.'],
   corrupt: ['Corrupt', 'An operator deleted them because they were corrupt.'],
@@ -42,7 +43,7 @@ const RESTORABLE = [
   'over_limit',
   'dead_letter_unroutable',
   'shovel_unroutable',
-  'selected',
+  'undeliverable', 'selected',
   'transient',
 ];
 
