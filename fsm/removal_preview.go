@@ -152,7 +152,8 @@ func (m *Machine) forecast(planned []plannedRemoval, bounds func() TrashBounds) 
 		if p.fate == removal.Trashed && !kept[entries[i]] {
 			p.fate = removal.Final("the trash would exceed its limits")
 		}
-		if preview.Messages += p.sizes.Count; p.fate.IsFinal() {
+		preview.Messages += p.sizes.Count
+		if p.fate.IsFinal() {
 			preview.Final += p.sizes.Count
 		}
 		report.Add(p.fate, p.name, p.sizes.Count, p.estimated)

@@ -33,7 +33,8 @@ type removal struct {
 
 // confirmLosses prints what a task would lose, and asks unless that is nothing or yes is set.
 func confirmLosses(ctx context.Context, std Streams, losses []string, yes bool, task string) error {
-	if warnAll(std.Err, losses); len(losses) == 0 || yes {
+	warnAll(std.Err, losses)
+	if len(losses) == 0 || yes {
 		return nil
 	}
 	return confirmTask(ctx, std, task)
