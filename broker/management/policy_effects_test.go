@@ -97,7 +97,7 @@ func TestPreviewOfAPolicyChangesNothing(t *testing.T) {
 		const path = "/api/policies/%2F/p"
 		w.root.Must("PUT", jobsPath, `{"durable":true}`)
 		w.root.Must("PUT", path, forJobs(0, `"expires":900000`))
-		const lost = `{"warnings":["policy \"p\" no longer gives expires=900000 to queue \"jobs\""]}`
+		const lost = `"messages":0,"warnings":["policy \"p\" no longer gives expires=900000 to queue \"jobs\""]}`
 		w.stepsThroughFollower([]step{
 			{"POST", path + "/preview", forJobs(0, `"max-length":1`), 200, lost},
 			{"POST", path + "/preview", `{"delete":true}`, 200, lost},

@@ -106,7 +106,7 @@ func TestVhostCommands(t *testing.T) {
 	if out := warren(t, "", "list", "queues", "--vhost", "tests"); !strings.Contains(out, "q") {
 		t.Errorf("list queues: %s", out)
 	}
-	warren(t, "", "delete", "vhost", "tests")
+	warren(t, "", "delete", "vhost", "tests", "--yes")
 	if _, failure, status := try("", "list", "queues", "--vhost", "tests", "--timeout", "5s"); status != 1 || strings.Count(failure, "\n") != 1 {
 		t.Errorf("deleted vhost: status %d, %q", status, failure)
 	}

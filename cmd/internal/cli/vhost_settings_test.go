@@ -18,7 +18,7 @@ func TestSetVhostChangesOnlyWhatIsGiven(t *testing.T) {
 	expectOutput(t, "declare queue plain --durable --vhost v --argument x-max-length=1", 0, "declared")
 	expectOutput(t, "list queues plain --vhost v", 0, `{"x-max-length":1}`)
 	runSteps(t, step{line: "set vhost v --default-queue-type classic"}, step{line: "set vhost v --default-queue-type none"})
-	expectOutput(t, "delete vhost v", 0, "deleted")
+	expectOutput(t, "delete vhost v --yes", 0, "deleted")
 }
 
 func TestSettingsWithoutEffectAreReported(t *testing.T) {

@@ -43,7 +43,8 @@ const RESTORABLE = [
   'over_limit',
   'dead_letter_unroutable',
   'shovel_unroutable',
-  'undeliverable', 'selected',
+  'undeliverable',
+  'selected',
   'transient',
 ];
 
