@@ -173,7 +173,7 @@ func (s *Session) checkDelay(exchange, key string, properties []byte) error {
 		p := fsm.Publish{Vhost: s.Vhost.Number, Exchange: exchange, RoutingKey: key, Properties: properties}
 		err = resultError(s.machine.CheckDueTime(&p, time.Now().UnixMilli()))
 	}
-	if err != nil && s.Client.protocol().OnlyForwards() {
+	if err != nil && s.Client.publishesForOthers() {
 		return nil
 	}
 	return err

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"strings"
+
 	"github.com/warrenmq/warren/broker/internal/format/reserved"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -14,6 +16,12 @@ func (c *Client) isForwarder() bool {
 	v, _ = capabilities.Lookup(reserved.UnseenCapability)
 	announced, _ := v.Bool()
 	return announced || c.protocol().OnlyForwards()
+}
+
+// publishesForOthers reports whether the client only passes on what another broker has accepted. RabbitMQ's
+// shovels announce nothing, but all have the same prefix in their connection's name.
+func (c *Client) publishesForOthers() bool {
+	return c.isForwarder() || strings.HasPrefix(c.Name, "Shovel ")
 }
 
 // Interrupt is Close for a channel that Warren has ended. Its deliveries use no attempt.

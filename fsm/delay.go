@@ -70,8 +70,8 @@ func isFreshWithoutDelay(properties []byte) bool {
 	return ok && ms <= 0 && delayid.OriginOf(properties) == 0
 }
 
-// markDue returns the properties with which a scheduled message becomes ready. delayed says that it has waited
-// for its x-delay.
+// markDue returns the properties with which a scheduled message becomes ready. delayed says that it has
+// waited for its x-delay.
 func (s *state) markDue(properties []byte, delayed bool) []byte {
 	if delayed {
 		properties = negateDelay(properties, s.featureLevel)

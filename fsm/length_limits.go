@@ -62,9 +62,9 @@ func (s *state) enforceLimits(q *queue, why removal.Reason) {
 	s.entry.dropped += int(s.trim(q, max(maxDropped-s.entry.dropped, minDropped), why))
 }
 
-// trimOverfull follows an enqueue. It drops messages from the queues that are still over their limits, until the
-// log entry has dropped maxDropped. Because it may stop early, it visits the queues in order of
-// number rather than in routing order, which differs between nodes.
+// trimOverfull follows an enqueue. It drops messages from the queues that are still over their limits,
+// until the log entry has dropped maxDropped. Because it may stop early, it visits the queues in order
+// of number rather than in routing order, which differs between nodes.
 func (s *state) trimOverfull(queues []*queue) {
 	slices.SortFunc(queues, func(a, b *queue) int { return cmp.Compare(a.number, b.number) })
 	for _, q := range queues {

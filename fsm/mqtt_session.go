@@ -197,7 +197,8 @@ func (s *state) applyDeleteMQTTSession(c *DeleteMQTTSession) Result {
 }
 
 // endMQTTSession removes a session and publishes its will, or with ifDue does what is due of that. It
-// returns why the will was refused, or "". why is the reason for its messages, unless the session has expired.
+// returns why the will was refused, or "". why is the reason for its messages, unless the session
+// has expired.
 func (s *state) endMQTTSession(vhost uint64, client string, ifDue bool, why removal.Reason) (refusal string) {
 	m := s.mqttSessions.Get(vhost, client)
 	switch {

@@ -79,7 +79,8 @@ func (s *state) trimStream(q *queue, limit uint64) (removed uint64) {
 	return removed
 }
 
-// retention holds what decides which messages a stream keeps. As unsigned, -1 for no limit is the highest value.
+// retention holds what decides which messages a stream keeps. The fields are unsigned, so that -1 for
+// no limit is the highest value.
 type retention struct{ ms, bytes, segment uint64 }
 
 func (q *queue) retention() retention {

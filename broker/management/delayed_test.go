@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/test/webtest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/fsm"
@@ -222,5 +223,17 @@ func TestDueTimeIsUsedOrRefused(t *testing.T) {
 		ch.ExpectClose(amqp091.PreconditionFailed, amqp091.BasicPublishID, refusal+`"Monday"`)
 		advance(time.Second)
 		o.get("queues/%2F/audit").expect("messages=1 messages_scheduled=2")
+	})
+}
+
+func TestForwardedDueTimeIsNeverRefused(t *testing.T) {
+	observe(t, func(t *testing.T, o observed) {
+		withJobQueues(o.api, 0)
+		s, err := o.leader.Broker().Open(broker.Client{User: webtest.Root, Name: "Shovel from RabbitMQ"}, "/", sink{})
+		o.check(err)
+		defer s.Close()
+		properties, err := amqp091.AppendProperties(nil, &amqp091.Properties{Headers: amqp091.Map{"eta": "Monday"}})
+		o.check(err)
+		o.check(s.PermitPublish(&broker.Publication{RoutingKey: "audit", Properties: properties}))
 	})
 }

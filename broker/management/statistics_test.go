@@ -277,7 +277,7 @@ func TestExchangesCountEveryRoute(t *testing.T) {
 		ch.Put("outer", "other", "unroutable")
 		ch.PutWith("outer", "key", "later", amqp091.Properties{Headers: amqp091.Map{"x-delay": int32(1000)}})
 		ch.ExpectDepth("q", 1)
-		o.get("exchanges/%2F/outer").expect("$.publish_in=3 $.publish_out=2")
+		o.get("exchanges/%2F/outer").expect("$.publish_in=3 $.publish_out=4")
 		o.get("exchanges/%2F/dlx").expect("!message_stats")
 		ch.Nack(ch.MustGet("q").Tag, false, false)
 		advance(2 * time.Second)

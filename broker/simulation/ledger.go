@@ -227,7 +227,8 @@ func (l *ledger) balance(held holdings, discarded, deleted tally, trashOn bool) 
 func (l *ledger) becameReady() int {
 	n := l.claimed
 	for _, s := range l.steps {
-		if n += len(s.Outcomes); s.Event == fsm.MessageRequeued {
+		n += len(s.Outcomes)
+		if s.Event == fsm.MessageRequeued {
 			n += int(s.Count)
 		}
 	}

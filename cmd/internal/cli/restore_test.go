@@ -27,8 +27,10 @@ func TestRestoreSaysWhatItReplacesRemovesAndLeavesOut(t *testing.T) {
 	failsWith(t, "discards the 2 messages in this cluster's trash", restore("--replace")...)
 	succeedsWith(t, "queue q in vhost /: messages 2", restore("--replace", "--continue-clock", "--yes")...)
 
-	warren(t, "", on("publish --body a --count 3 --header x-delay=1h", "", "q")...)
-	warren(t, "", on("publish --body a --header x-delay=1h", "", "other")...)
+	warren(t, "", on("declare exchange later --type x-delayed-message --argument x-delayed-type=direct")...)
+	warren(t, "", on("bind later q --key q")...)
+	warren(t, "", on("publish --body a --count 3 --header x-delay=1h", "later", "q")...)
+	warren(t, "", on("publish --body a --header x-delay=1h", "later", "other")...)
 	warren(t, "", on("backup --to", path)...)
 	failsWith(t, "omit --replace", restore("--queue", "q", "--into", "new", "--replace")...)
 	succeedsWith(t, "3 delayed messages were left out", restore("--queue", "q", "--into", "new")...)

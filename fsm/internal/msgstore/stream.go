@@ -137,7 +137,8 @@ func (q *Queue) lastBeyondAll(bytes uint64) uint64 {
 			if !c.has(i) {
 				continue
 			}
-			if kept += q.retentionBytes(uint64(slots[i].length), 1); kept > bytes {
+			kept += q.retentionBytes(uint64(slots[i].length), 1)
+			if kept > bytes {
 				return c.first() + uint64(i)
 			}
 		}
