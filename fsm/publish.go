@@ -123,6 +123,9 @@ func (s *state) publishExcept(p *Publish, w *withholding) (result Result) {
 	s.enforceDedupLimit(e.vhost)
 	if r = (Result{Routed: routed}); refused == 0 {
 		s.counters.published++
+		if routed == 0 && len(s.router.duplicate) > 0 && s.featureLevel >= feature.FullTrash {
+			r.Messages = 1
+		}
 		if len(p.Producer) > 0 {
 			s.recordPublish(known, e.vhost, p, routed)
 		}

@@ -8,8 +8,9 @@ import "github.com/warrenmq/warren/fsm/internal/base/wire"
 // upload number. If Producer is set, the publish takes effect at most once per Sequence (rule 5).
 //
 // Result.Routed is the number of queues reached. An unroutable message is dropped with code OK and
-// Routed 0; the broker is responsible for returning mandatory messages. A message with a positive
-// x-delay header (in ms) is stored with Routed 1 and routed later by a Release.
+// Routed 0; the broker is responsible for returning mandatory messages. A message that an exchange delays
+// is stored with Routed 1 and routed later by a Release. From feature level 29, Result.Messages is 1 if a
+// message reaches no queue because an x-message-deduplication exchange has seen it.
 //
 // From feature level 24, deliver-at-header delays a message too, and x-delay-id replaces a delayed
 // one. A publish with x-delay-cancel is not stored, and Routed counts the messages that it removed.

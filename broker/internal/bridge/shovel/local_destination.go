@@ -214,8 +214,8 @@ func (d *localDestination) confirm(batch []*message, results []fsm.Result) (err 
 	for i, r := range results {
 		if r.Code != fsm.OK {
 			err = cmp.Or[error](err, &broker.Error{Code: r.Code, Message: r.Message})
-		} else {
-			err = cmp.Or(err, batch[i].confirm(d.to, r.Routed > 0))
+		} else { // an exchange that drops a duplicate has stored the original
+			err = cmp.Or(err, batch[i].confirm(d.to, r.Routed > 0 || r.Messages > 0))
 		}
 	}
 	return err

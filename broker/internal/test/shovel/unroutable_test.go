@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/warrenmq/warren/broker/amqp/amqptest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/fsm"
 	"github.com/warrenmq/warren/protocol/amqp091"
@@ -55,6 +56,21 @@ func TestShovelWaitsForAQueueOfTheDefaultExchange(t *testing.T) {
 		r.home.awaitStatus(status{State: "running", Flow: "flow", Reason: `"out"`})
 		r.to.Queue("out")
 		expectArrivals(t, r.to, 20)
+	})
+}
+
+func TestShovelDoesNotWaitForADuplicate(t *testing.T) {
+	onRoutes(t, []string{local, pull}, func(t *testing.T, r *route) {
+		r.home.AwaitFeatureLevel()
+		r.to.Call(&amqp091.ExchangeDeclare{Exchange: "once", Type: "x-message-deduplication",
+			Arguments: amqptest.Table(t, amqp091.Map{"x-cache-size": int32(10)})})
+		r.to.Bind(r.to.Queue("out"), "once", "", nil)
+		for _, body := range []string{"0", "0", "1"} {
+			r.from.PutWith("", "in", body, amqp091.Properties{Headers: amqp091.Map{"x-deduplication-header": body}})
+		}
+		r.define(`"src-queue":"in","dest-exchange":"once"`)
+		r.home.awaitStatus(status{State: "running", Forwarded: 3})
+		expectArrivals(t, r.to, 2)
 	})
 }
 

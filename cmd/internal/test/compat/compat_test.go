@@ -112,6 +112,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	}
 	if level >= levelExchangeShovels {
 		n.inEachVhost(t, checkExchangeShovel)
+		n.inEachVhost(t, checkCountingShovel)
 	}
 	if level >= fsm.LevelFederation {
 		n.inEachVhost(t, func(s *session) { checkFederation(n.Machine(), s) })

@@ -33,3 +33,23 @@ func (s *session) exchangeShovelQueues() int {
 	bindings := list(s, s.conn.Bindings)
 	return len(slices.DeleteFunc(bindings, func(b native.BindingRow) bool { return b.Source != "shovelled" }))
 }
+
+// writeCountingShovel leaves a shovel with the default mode for unroutable messages, which has moved one of
+// its two messages.
+func writeCountingShovel(s *session) {
+	s.exchange("counted", "fanout", nil)
+	s.queue("counted-in", nil, "a")
+	s.bind("counted", "counted-out", "", nil)
+	s.request("PUT", "parameters/shovel/"+s.vhost+"/counted", fmt.Sprintf(`{"value": {"reconnect-delay": 0.1,
+		"src-uri": "amqp:///%[1]s", "src-queue": "counted-in", "src-predeclared": true, "src-delete-after": 2,
+		"dest-uri": "amqp:///%[1]s", "dest-exchange": "counted"}}`, s.vhost))
+	s.awaitIDs("counted-out", "a")
+	s.awaitIDs("counted-in", "")
+}
+
+func checkCountingShovel(s *session) {
+	s.publish("", "counted-in", message("b", nil))
+	s.publish("", "counted-in", message("c", nil))
+	s.awaitIDs("counted-out", "a b")
+	s.awaitIDs("counted-in", "c")
+}

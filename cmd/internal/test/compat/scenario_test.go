@@ -50,6 +50,7 @@ var scenario = []struct {
 	{"imported definitions", writeImported},
 	{"ties of shovels", writeShovelTies},
 	{"shovel from an exchange", writeExchangeShovel},
+	{"shovel with a count", writeCountingShovel},
 	{"federation", writeFederation},
 	{"deferred messages", writeDeferred},
 	{"random exchange", writeRandom},
