@@ -99,6 +99,7 @@ func (c *consume) closeChannel(ctx context.Context, ch *client.Channel, consumer
 		_ = consumer.Cancel(closing) // if it fails, so does Close
 		out.release(closing)
 	}
+	out.acks.flush()
 	return c.explain(ch.Close(closing))
 }
 
@@ -138,6 +139,7 @@ func (c *consume) receive(ctx context.Context, consumer *client.Consumer, out *m
 			if err := out.flush(ctx); err != nil {
 				return err
 			}
+			out.acks.flush() // the next delivery may depend on it
 			if timer != nil { // time spent on a slow output does not count
 				timer.Reset(c.Wait)
 			}

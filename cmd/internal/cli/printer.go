@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync"
 	"syscall"
 	"time"
 	"unicode/utf8"
@@ -38,6 +39,7 @@ type messagePrinter struct {
 	ack      bool
 	offsets  bool               // a message's offset precedes its body
 	pending  []*client.Delivery // printed, but not flushed
+	acks     ackBuffer          // flushed, but not acknowledged
 	failure  error              // of a flush, which is not repeated
 }
 
@@ -87,13 +89,49 @@ func (p *messagePrinter) flush(ctx context.Context) error {
 		return p.failure
 	}
 	if p.ack {
-		for _, d := range p.pending {
-			_ = d.AckAsync() // if the connection is lost, the message is redelivered
-		}
+		p.acks.add(p.pending)
 	}
 	clear(p.pending)
 	p.pending = p.pending[:0]
 	return nil
+}
+
+// ackLinger is how long an acknowledgement waits for others. Sending each one alone would halve the
+// rate into a pipe.
+const ackLinger = 10 * time.Millisecond
+
+// ackBuffer acknowledges deliveries in batches. It must be flushed before their channel closes.
+type ackBuffer struct {
+	mu    sync.Mutex
+	list  []*client.Delivery
+	timer *time.Timer // nil while list is empty
+}
+
+func (a *ackBuffer) add(list []*client.Delivery) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.list = append(a.list, list...); len(a.list) >= ackBatch {
+		a.flushLocked()
+	} else if a.timer == nil {
+		a.timer = time.AfterFunc(ackLinger, a.flush)
+	}
+}
+
+func (a *ackBuffer) flush() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.flushLocked()
+}
+
+func (a *ackBuffer) flushLocked() {
+	if a.timer != nil {
+		a.timer.Stop()
+	}
+	for _, d := range a.list {
+		_ = d.AckAsync() // if the connection is lost, the message is redelivered
+	}
+	clear(a.list)
+	a.list, a.timer = a.list[:0], nil
 }
 
 // release returns the messages that a failed output has not taken, so that they use no attempt.
