@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/Azure/go-amqp"
+
+	wire "github.com/warrenmq/warren/protocol/amqp10"
 )
 
 func TestAnnotationsDelayAMessage(t *testing.T) {
@@ -35,5 +37,15 @@ func TestDelayedMessagesAreReplacedAndCancelled(t *testing.T) {
 		}
 		cancel := amqp.Message{ApplicationProperties: table{"x-delay-cancel": "b"}}
 		c.equal([]any{sender.send(cancel), sender.send(cancel), l.next().Value}, []any{"accepted", "released", "last"})
+	})
+}
+
+func TestUnusableDueTimeRejectsOnlyItsMessage(t *testing.T) {
+	run(t, func(c *cluster, s *session) {
+		c.declare("jobs", nil)
+		c.api().Must("PUT", "/api/policies/%2F/due", `{"pattern":"^jobs$","definition":{"deliver-at-header":"eta"}}`)
+		l := s.sender("jobs")
+		send := func(eta string) wire.Condition { return l.send(amqp.Message{ApplicationProperties: table{"eta": eta}}) }
+		c.equal([]any{send(""), send("Monday"), send(""), c.ready("jobs")}, []any{"accepted", wire.PreconditionFailed, "accepted", 2})
 	})
 }

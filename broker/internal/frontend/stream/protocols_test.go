@@ -97,6 +97,27 @@ func TestStreamClientsReadOtherProtocols(t *testing.T) {
 	})
 }
 
+func TestDeletedStreamIsRestoredToAQueueOrByteForByte(t *testing.T) {
+	run(t, func(c *cluster, a *client) {
+		bodies := a.writeSamples()
+		c.ok(a.Close())
+		c.api().Must("DELETE", "/api/queues/%2F/s", "")
+		c.api().Must("PUT", "/api/queues/%2F/s", `{"durable":true,"arguments":{"x-queue-type":"stream"}}`)
+		c.api().Expect("POST", "/api/trash/%2F/1/restore", `{}`, 200, `"restored":2`)
+		a = c.connect()
+		c.ok(a.Subscribe(0, "s", first, 9))
+		equal(c, a.receive(2), bodies)
+		c.ok(a.Close())
+
+		c.api().Must("DELETE", "/api/queues/%2F/s", "")
+		c.api().Must("PUT", "/api/queues/%2F/q", `{"durable":true}`)
+		c.api().Expect("POST", "/api/trash/%2F/2/restore", `{"to":"q"}`, 200, `"restored":2`)
+		d, _, err := c.amqp091().Get("q", true)
+		c.ok(err)
+		equal(c, fmt.Sprintf("%s %q %v", d.Body, d.UserId, d.Headers["x-stream-filter-value"]), `order "" red`)
+	})
+}
+
 func TestBackupKeepsMessagesSequencesAndOffsets(t *testing.T) {
 	var backup string
 	var bodies []string
