@@ -125,8 +125,8 @@ func TestUnroutableDeadLettersAreRetried(t *testing.T) {
 	})
 }
 
-// Dead letters are still routed if their queue is deleted right after the reject. An unroutable one
-// is retried once more.
+// Dead letters are still routed if their queue is deleted right after the reject. The unroutable ones
+// go to the trash at once.
 func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newRejecter(t)
@@ -136,9 +136,10 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 		_, err := m.session.DeleteQueue(testContext(t), "q", false, false)
 		check(t, err)
 		free.next("free", "last")
-		late := m.consumeDeadLetters("late")
-		time.Sleep(3 * sweep.MaxDeadLetterRetry)
-		late.next("late", "stuck")
+		time.Sleep(sweep.MinDeadLetterRetry / 2)
+		if trashed := m.node.broker.machine.TrashTotals().Messages; trashed != 2 {
+			t.Errorf("the trash has %d messages, want 2", trashed)
+		}
 		if dying := m.node.broker.machine.DyingQueues(); len(dying) > 0 {
 			t.Errorf("queues %v still have dead letters", dying)
 		}

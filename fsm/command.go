@@ -164,6 +164,7 @@ const (
 	OpMove                  = command.OpMove
 	OpDeleteCorrupt         = command.OpDeleteCorrupt
 	OpDeleteMessages        = command.OpDeleteMessages
+	OpTrashMessages         = command.OpTrashMessages
 	OpRelease               = command.OpRelease
 	OpClientGone            = command.OpClientGone
 	OpLeaderStarted         = command.OpLeaderStarted

@@ -36,7 +36,7 @@ func (d *dueHeaders) replace(before, now string) {
 }
 
 // publishDueHeaders lets CheckDueTime, which takes no lock for most messages, see the state's headers.
-func (m *Machine) publishDueHeaders() {
+func publishDueHeaders(m *Machine) {
 	d := &stateOf(m).dueHeaders
 	m.dueHeaders.Store(new(maps.Clone(d.queues)))
 	d.changed = false

@@ -245,7 +245,7 @@ func (m *Machine) applyAt(index, term uint64, entry []byte, at segment.Position,
 		m.exchangesVersion.Add(1)
 	}
 	if s.dueHeaders.changed || s.entry.restored {
-		m.publishDueHeaders()
+		publishDueHeaders(m)
 	}
 	if s.ttlChanged {
 		s.ttlChanged = false

@@ -27,7 +27,7 @@ func (m *Machine) PreviewPolicyLosses(e PolicyEffects, now int64, bounds func() 
 		}
 		m.mu.RUnlock()
 	}
-	preview, report := m.forecast(planned, bounds)
+	preview, report := forecast(m, planned, bounds)
 	if preview.Losses = report.Sentences("queue"); ending.Count > 0 {
 		preview.Losses = append(preview.Losses, "this ends dead-lettering for "+ending.Describe("queue"))
 	}

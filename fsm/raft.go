@@ -96,7 +96,7 @@ func (f raftFSM) Reset() error {
 	old := f.m.files
 	f.m.opaqueState, f.m.files, f.m.hashes, f.m.failed = genesis(), nil, hashRing{}, nil
 	f.m.featureLevel.Store(0)
-	f.m.publishDueHeaders()
+	publishDueHeaders(f.m)
 	f.m.exchangesVersion.Add(1)
 	if f.m.root != nil {
 		f.m.files, f.m.failed = f.m.root.NewFiles()

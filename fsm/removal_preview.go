@@ -92,7 +92,7 @@ func (m *Machine) PreviewRemoval(vhostNumber uint64, action RemovalAction, targe
 			return stateOf(m).planRemoval(v, action, t)
 		})...)
 	}
-	preview, report := m.forecast(planned, bounds)
+	preview, report := forecast(m, planned, bounds)
 	delete(report, removal.Trashed)
 	if preview.Losses = report.Sentences("queue"); action == DeleteDelayed {
 		preview.Losses = report.Sentences("exchange")
@@ -126,7 +126,7 @@ func (s *state) planRemoval(v *vhost, action RemovalAction, t RemovalTarget) []p
 }
 
 // forecast applies the bounds of the trash to the removals, and sums them up. It leaves Losses empty.
-func (m *Machine) forecast(planned []plannedRemoval, bounds func() TrashBounds) (preview RemovalPreview, report removal.Report) {
+func forecast(m *Machine, planned []plannedRemoval, bounds func() TrashBounds) (preview RemovalPreview, report removal.Report) {
 	m.mu.RLock()
 	f := stateOf(m).trash.Forecast(m.root == nil)
 	m.mu.RUnlock()

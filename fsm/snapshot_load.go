@@ -82,7 +82,7 @@ func swapState(m *Machine, next *state, restored *msgstore.Restored, repair bool
 	old := m.files
 	m.opaqueState, m.files, m.hashes, m.failed = next, restored.Files, hashRing{}, nil
 	m.featureLevel.Store(uint32(next.featureLevel))
-	m.publishDueHeaders()
+	publishDueHeaders(m)
 	m.exchangesVersion.Add(1)
 	m.access++
 	m.hashes.put(next.index, next.hash())

@@ -43,9 +43,9 @@ func TestDelayedMessagesAreReplacedAndCancelled(t *testing.T) {
 func TestUnusableDueTimeRejectsOnlyItsMessage(t *testing.T) {
 	run(t, func(c *cluster, s *session) {
 		c.declare("jobs", nil)
-		c.api().Must("PUT", "/api/policies/%2F/due", `{"pattern":"^jobs$","definition":{"deliver-at-header":"eta"}}`)
+		c.api.Must("PUT", "/api/policies/%2F/due", `{"pattern":"^jobs$","definition":{"deliver-at-header":"eta"}}`)
 		l := s.sender("jobs")
-		send := func(eta string) wire.Condition { return l.send(amqp.Message{ApplicationProperties: table{"eta": eta}}) }
+		send := func(eta string) string { return l.send(amqp.Message{ApplicationProperties: table{"eta": eta}}) }
 		c.equal([]any{send(""), send("Monday"), send(""), c.ready("jobs")}, []any{"accepted", wire.PreconditionFailed, "accepted", 2})
 	})
 }

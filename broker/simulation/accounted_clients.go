@@ -111,7 +111,7 @@ func (w *Workload) publishAccounted(a *agent, got *receipts) {
 // composeAccounted returns a message, or a cancellation without a body. Only a publish may make several
 // copies of a message, so x-delay, which can route it later, is not used with spreadExchange.
 func composeAccounted(r *rand.Rand, id string) publish {
-	p := publish{key: oneOf(r, accountedQueues...), Message: client.Message{MessageID: id,
+	p := publish{key: oneOf(r, accountedQueues...), Message: client.Message{MessageID: id, AllowUnroutable: true,
 		Body: history.Small(id, oneOf(r, 0, 0, 0, 0, 0, 0, 200, 2000)), Priority: uint8(r.IntN(3)), Transient: r.IntN(8) == 0,
 		Headers: map[string]any{"key": fmt.Sprint(r.IntN(12))}}}
 	if r.IntN(5) == 0 {

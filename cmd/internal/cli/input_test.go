@@ -56,7 +56,8 @@ func TestDelayWithAUnit(t *testing.T) {
 	expectOutput(t, "consume q --count 1 --json --wait 1m", 0, `"expiration":"3600000"`)
 	expectOutput(t, "publish amq.fanout --body x --header x-delay=soon", 1, "a delay must be")
 	expectOutput(t, "publish amq.fanout --body x --header x-delay=1.5", 1, "x-delay must be a whole number of milliseconds")
-	for _, header := range []string{"x-delay=-5", "x-delay=4000d", "X-Delay=5000"} {
+	expectOutput(t, "publish amq.fanout --body x --header x-delay=4000d", 1, "up to ten years")
+	for _, header := range []string{"x-delay=-5", "X-Delay=5000"} {
 		expectOutput(t, "publish amq.fanout --body x --header "+header, 0, "warning: --header "+header+" does not delay")
 	}
 }

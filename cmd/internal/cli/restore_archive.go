@@ -113,8 +113,8 @@ func (c *restoreCommand) sendQueue(ctx context.Context, state *archive.State, st
 	case err == nil:
 		_ = printLine(summary, "restored queue %s as of %s into %s: messages %d", c.Queue, state.Point(), c.Into, restored.Messages)
 		if delayed > 0 {
-			warn(std.Err, fmt.Sprintf("%d delayed messages were left out, because they had not reached queue %s yet; "+
-				"only a restore of the whole cluster includes them", delayed, c.Queue))
+			return exitError{1, fmt.Errorf("%d delayed messages were left out, because they had not reached queue %s yet; "+
+				"only a restore of the whole cluster includes them", delayed, c.Queue)}
 		}
 		return nil
 	case status == http.StatusNotFound && err.Error() == "Not Found":

@@ -33,7 +33,7 @@ func TestRestoreSaysWhatItReplacesRemovesAndLeavesOut(t *testing.T) {
 	warren(t, "", on("publish --body a --header x-delay=1h", "later", "other")...)
 	warren(t, "", on("backup --to", path)...)
 	failsWith(t, "omit --replace", restore("--queue", "q", "--into", "new", "--replace")...)
-	succeedsWith(t, "3 delayed messages were left out", restore("--queue", "q", "--into", "new")...)
+	failsWith(t, "3 delayed messages were left out", restore("--queue", "q", "--into", "new")...)
 }
 
 func TestRestoreOfAFileHoldsAndNamesShovels(t *testing.T) {

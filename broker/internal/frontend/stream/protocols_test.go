@@ -104,9 +104,9 @@ func TestDeletedStreamIsRestoredToAQueueOrByteForByte(t *testing.T) {
 		c.api().Must("DELETE", "/api/queues/%2F/s", "")
 		c.api().Must("PUT", "/api/queues/%2F/s", `{"durable":true,"arguments":{"x-queue-type":"stream"}}`)
 		c.api().Expect("POST", "/api/trash/%2F/1/restore", `{}`, 200, `"restored":2`)
-		a = c.connect()
+		a = c.connect(c.Followers()[0])
 		c.ok(a.Subscribe(0, "s", first, 9))
-		equal(c, a.receive(2), bodies)
+		equal(c, fmt.Sprint(a.receive(2)), fmt.Sprint(bodies))
 		c.ok(a.Close())
 
 		c.api().Must("DELETE", "/api/queues/%2F/s", "")

@@ -61,7 +61,7 @@ func TestCostlyRouteWaitsUntilTheLimitAllowsIt(t *testing.T) {
 	}{
 		"dead letter":          {"", "at-most-once", 0},
 		"retained dead letter": {"", "at-least-once", 0},
-		"delayed message":      {"amq.fanout", "at-most-once", 10},
+		"delayed message":      {"later", "at-most-once", 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -72,6 +72,8 @@ func TestCostlyRouteWaitsUntilTheLimitAllowsIt(t *testing.T) {
 				f.call(fsm.PutLimit{Vhost: 1, Name: "max-transaction-copies", Value: 1})
 				f.call(fsm.PutQueue{Vhost: 1, Name: "q"})
 				f.call(fsm.PutBinding{Vhost: 1, Source: "amq.fanout", Destination: "q"})
+				f.call(fsm.PutExchange{Vhost: 1, Name: "later", Type: "x-delayed-message", Arguments: f.table(amqp091.Map{"x-delayed-type": "fanout"})})
+				f.call(fsm.PutBinding{Vhost: 1, Source: "later", Kind: fsm.ToExchange, Destination: "amq.fanout"})
 				f.call(fsm.PutQueue{Vhost: 1, Name: "source", Arguments: f.table(amqp091.Map{"x-message-ttl": int64(10),
 					"x-dead-letter-exchange": "amq.fanout", "x-dead-letter-strategy": c.strategy, "x-overflow": "reject-publish"})})
 				for i := range 120 {

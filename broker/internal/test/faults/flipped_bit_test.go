@@ -398,7 +398,7 @@ func (f *flipFixture) publishBeyondTheLog() {
 	f.publish("all", "", 1, 3, client.Message{})
 	for range 3 {
 		f.check(f.node.Node().Snapshot())
-		f.publish("", "nowhere", 100, 180, client.Message{})
+		f.publish("", "nowhere", 100, 180, client.Message{AllowUnroutable: true})
 	}
 }
 

@@ -205,7 +205,7 @@ func (w *writer) kill() {
 func (w *writer) snapshot(s *session) uint64 {
 	index := takeCheckpoint(s, "").Index
 	await(w.t, "a snapshot", func() bool {
-		s.publish("", "unroutable", client.Message{Body: make([]byte, 128<<10)})
+		s.publish("", "unroutable", client.Message{AllowUnroutable: true, Body: make([]byte, 128<<10)})
 		<-time.After(300 * time.Millisecond) // publish slowly, so that few filler messages follow the snapshot
 		return w.snapshotIndex() >= index
 	})
