@@ -86,6 +86,9 @@ func checkStoredAccess(t *testing.T, m *fsm.Machine, level uint16) {
 	if level >= fsm.LevelTrash {
 		permissions = append(permissions, fsm.PermissionInfo{Vhost: trashVhost, User: "guest", Configure: ".*", Write: ".*", Read: ".*"})
 	}
+	if level >= fsm.LevelFullTrash {
+		permissions = append(permissions, fsm.PermissionInfo{Vhost: automaticVhost, User: "guest", Configure: ".*", Write: ".*", Read: ".*"})
+	}
 	var topics []fsm.TopicPermissionInfo
 	for _, vhost := range []string{earlyVhost, lateVhost} {
 		hashed, imported := vhost+"-hashed", vhost+"-imported"

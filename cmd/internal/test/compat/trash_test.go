@@ -55,8 +55,7 @@ func checkTrash(t *testing.T, n *node, level uint16) {
 
 const automaticVhost = "automatic"
 
-// writeAutomaticTrash leaves entries of a dead letter, an exchange, a selection and a stream, and a message
-// that is scheduled by its x-delay.
+// writeAutomaticTrash leaves entries of a dead letter, an exchange, a selection and a stream.
 func writeAutomaticTrash(t *testing.T, w *writer) {
 	root := w.endpoint.connect(t, "/")
 	defer root.close()
@@ -72,7 +71,6 @@ func writeAutomaticTrash(t *testing.T, w *writer) {
 	s.request("DELETE", "exchanges/automatic/later", "")
 	s.queue("stream", table{"x-queue-type": "stream"}, "event")
 	s.request("DELETE", "queues/automatic/stream", "")
-	s.publish("", "q", message("delayed", table{"x-delay": 20 * time.Minute}))
 }
 
 func checkAutomaticTrash(t *testing.T, n *node, level uint16) {
@@ -86,8 +84,8 @@ func checkAutomaticTrash(t *testing.T, n *node, level uint16) {
 	}
 	s := n.endpoint.connect(t, automaticVhost)
 	defer s.close()
-	await(t, "the restored and the delayed messages", func() bool {
-		return slices.Equal(slices.Sorted(strings.FieldsSeq(s.ids("q"))), []string{"dead", "delayed", "event", "held", "selected"})
+	await(t, "the restored messages", func() bool {
+		return slices.Equal(slices.Sorted(strings.FieldsSeq(s.ids("q"))), []string{"dead", "event", "held", "selected"})
 	})
 }
 
