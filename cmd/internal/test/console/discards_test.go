@@ -33,7 +33,7 @@ func TestOperatorFindsTheQueuesThatDiscard(t *testing.T) {
 	b.see("Queue full The queue was full, and has no dead-letter exchange. 7", "The queue was purged. Look in the trash 2")
 	b.checkLayouts("discards-queue")
 	b.click("Look in the trash")
-	b.see("Entries of queue "+markup, markup+" / Purged 2")
+	b.see("Entries of "+markup, markup+" / Purged 2")
 
 	// Other users see the counts, but nothing leads them to the trash.
 	c.api("PUT", "users/worker", `{"password":"secret","tags":"management"}`)
