@@ -19,7 +19,9 @@ func (t *exchangeTraffic) countIn(now int64) {
 }
 
 // reached returns the number of queues and exchanges that the current message has reached.
-func (r *router) reached() int { return len(r.queues) + len(r.scheduled) + r.unselected + len(r.exchanges) }
+func (r *router) reached() int {
+	return len(r.queues) + len(r.scheduled) + r.unselected + len(r.exchanges)
+}
 
 // countRoute counts the message that was routed last, which goes to the given number of queues.
 // These count as the output of the first exchange, whose input the caller counts. The output of each

@@ -139,7 +139,7 @@ func (c *consume) receive(ctx context.Context, consumer *client.Consumer, out *m
 			if err := out.flush(ctx); err != nil {
 				return err
 			}
-			out.acks.flush() // the next delivery may depend on it
+			out.acks.flush()  // the next delivery may depend on it
 			if timer != nil { // time spent on a slow output does not count
 				timer.Reset(c.Wait)
 			}

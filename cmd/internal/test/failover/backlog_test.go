@@ -61,7 +61,7 @@ func (c *cluster) forceSnapshots(n *node, more int) (slowest time.Duration, byte
 	for more > 0 {
 		for range 16 {
 			began := time.Now()
-			_, err := ch.Publish(c.t.Context(), "", "other", client.Message{Body: body})
+			_, err := ch.Publish(c.t.Context(), "", "other", client.Message{AllowUnroutable: true, Body: body})
 			c.check(err)
 			slowest = max(slowest, time.Since(began))
 			bytes += int64(len(body)) + 1024

@@ -28,7 +28,7 @@ func TestFollowerCatchesUpFromSnapshot(t *testing.T) {
 		for i := range 512 {
 			// The log is kept while it is smaller than a snapshot, which includes the trash.
 			queue := []string{"kept", "churned", "unroutable", "unroutable"}[i%4]
-			confirm, err := ch.PublishAsync(t.Context(), "", queue, client.Message{Body: body})
+			confirm, err := ch.PublishAsync(t.Context(), "", queue, client.Message{AllowUnroutable: true, Body: body})
 			c.check(err)
 			confirms = append(confirms, confirm)
 		}
