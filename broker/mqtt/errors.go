@@ -42,6 +42,15 @@ func errorOf(err error) *mqtt.Error {
 	return e
 }
 
+// invalidMessage converts an error of Channel.Check. Its PreconditionFailed is about the message and not
+// about a limit, so a client must not take it for a quota and try again.
+func invalidMessage(err error) error {
+	if e, ok := errors.AsType[*broker.Error](err); ok && e.Code == fsm.PreconditionFailed {
+		return mqtt.Errorf(mqtt.ImplementationError, "%s", e.Message)
+	}
+	return err
+}
+
 // openError reports a missing or forbidden vhost as bad credentials.
 func openError(err error, vhost, user string) error {
 	if missing, forbidden := frontend.VhostRefusal(err, user); missing || forbidden {

@@ -37,7 +37,7 @@ func (n *connection) publish(p *mqtt.Packet) error {
 		m.Token = frontend.Unconfirmed
 	}
 	if err = n.prepare(&m, p); err == nil {
-		err = n.channel.Check(&m.Publication)
+		err = invalidMessage(n.channel.Check(&m.Publication))
 	} else if e := errorOf(err); e != nil {
 		n.reportDiscard(p, fsm.MessageRefused, e.Text)
 	}

@@ -199,3 +199,19 @@ func TestNodeWithoutALeaderSendsNoConnack(t *testing.T) {
 		c.Net.Heal()
 	})
 }
+
+func TestUnusableDueTimeRefusesOnlyItsMessage(t *testing.T) {
+	run(t, func(c *cluster) {
+		queue, err := c.amqp().QueueDeclare("jobs", true, false, false, false, nil)
+		c.equal(err, nil)
+		c.api().Must("POST", "/api/bindings/%2F/e/amq.topic/q/"+queue.Name, `{"routing_key":"t"}`)
+		c.policy("^jobs$", `{"deliver-at-header":"eta"}`)
+		for _, header := range []string{"eta", "x-delay"} {
+			for _, node := range []option{on(c.Leader()), on(c.Followers()[0])} {
+				c.connect("", node).publish("t", 1, "m").expect("PUBACK 1").
+					post(mqtt.Message{Topic: "t", QoS: 1, Properties: mqtt.Properties{}.WithUser(header, "soon")}).
+					expect("PUBACK 2 0x83").publish("t", 1, "m").expect("PUBACK 3")
+			}
+		}
+	})
+}

@@ -278,8 +278,8 @@ func (s *Server) open() (err error) {
 		node = c.WrapNode(node, s.broker)
 	}
 	s.broker.Attach(node, s.machine)
-	s.holder = holder.New(holder.Options{Node: s.node, Logger: c.Logger, Service: s.service, Logins: logins,
-		MaxInFlight: c.Broker.MaxInFlight, ReplyMemory: c.Broker.ReplyMemory})
+	s.holder = holder.New(holder.Options{Node: s.node, Replica: s.machine, Logger: c.Logger, Service: s.service,
+		Logins: logins, MaxInFlight: c.Broker.MaxInFlight, ReplyMemory: c.Broker.ReplyMemory})
 	s.broker.SetHolder(s.holder)
 	s.native = native.NewServer(s.broker, c.Logger)
 	c.AMQP.ClusterName, c.AMQP.Version, c.AMQP.Logger = s.broker.ClusterName, c.Cluster.Version, c.Logger

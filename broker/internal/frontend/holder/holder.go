@@ -16,6 +16,7 @@ import (
 	"github.com/warrenmq/warren/broker/internal/internode/link/stream"
 	"github.com/warrenmq/warren/broker/internal/limit/connio"
 	"github.com/warrenmq/warren/cluster"
+	"github.com/warrenmq/warren/fsm"
 )
 
 const (
@@ -29,9 +30,16 @@ type Node interface {
 	AwaitedSnapshot(ctx context.Context) (nodeID string)
 }
 
+// Replica is the part of this node's *fsm.Machine that a Holder uses. It may lag behind the leader's.
+type Replica interface {
+	HasDueHeaders() bool
+	CheckDueTime(p *fsm.Publish, now int64) fsm.Result
+}
+
 // Options holds the dependencies and limits of a Holder.
 type Options struct {
 	Node    Node
+	Replica Replica
 	Logger  *slog.Logger
 	Service *webservice.Client // nil without HTTP authentication
 	Logins  *auth.OpenLogins   // receives those of the leader; may be nil
@@ -43,6 +51,7 @@ type Options struct {
 // Holder holds the resumable sessions of one node. Safe for concurrent use.
 type Holder struct {
 	node        Node
+	replica     Replica
 	log         *slog.Logger
 	service     *webservice.Client
 	logins      *auth.OpenLogins
@@ -83,7 +92,7 @@ func New(o Options) *Holder {
 	if o.ReplyMemory <= 0 {
 		o.ReplyMemory = o.MaxInFlight
 	}
-	h := &Holder{node: o.Node, log: o.Logger, service: o.Service, logins: o.Logins, began: time.Now(),
+	h := &Holder{node: o.Node, replica: o.Replica, log: o.Logger, service: o.Service, logins: o.Logins, began: time.Now(),
 		maxInFlight: int64(o.MaxInFlight), replies: connio.NewBudget(o.ReplyMemory), wake: make(chan struct{}, 1),
 		sessions: map[uint64]*Session{}}
 	h.alarm.changed = make(chan struct{})

@@ -3,6 +3,7 @@ package holder
 import (
 	"bytes"
 	"sync"
+	"time"
 
 	"github.com/warrenmq/warren/broker"
 	"github.com/warrenmq/warren/broker/internal/auth"
@@ -101,7 +102,15 @@ func (s *Session) PermitPublish(m *broker.Publication) error {
 
 // allowsProperties reports whether the leader need not see the properties of m before its publish.
 func (s *Session) allowsProperties(t *target, m *broker.Publication) bool {
-	return s.allowsUserID(t, m) && convert.MalformedDelay(m.Properties) == ""
+	return s.allowsUserID(t, m) && convert.MalformedDelay(m.Properties) == "" && s.allowsDueTime(m)
+}
+
+func (s *Session) allowsDueTime(m *broker.Publication) bool {
+	if !s.holder.replica.HasDueHeaders() {
+		return true
+	}
+	p := fsm.Publish{Vhost: s.vhost.Number, Exchange: m.Exchange, RoutingKey: m.RoutingKey, Properties: m.Properties}
+	return s.holder.replica.CheckDueTime(&p, time.Now().UnixMilli()).Code == fsm.OK
 }
 
 func (s *Session) allowsUserID(t *target, m *broker.Publication) bool {

@@ -58,7 +58,7 @@ func withProtocol(t *testing.T, protocol func(*frontend.Conn), test func(t *test
 // serve opens a node's port. The node's own holder is private, so another one replaces it before the
 // first election.
 func (c *lineCluster) serve(n *nodetest.Node, protocol func(*frontend.Conn)) {
-	h := holder.New(holder.Options{Node: n.Node()})
+	h := holder.New(holder.Options{Node: n.Node(), Replica: n.Machine()})
 	n.Broker().SetHolder(slowHolder{h, &c.reportDelay})
 	l, err := c.Net.Machine(n.ID).Listen(n.ID + linePort)
 	if err != nil {
