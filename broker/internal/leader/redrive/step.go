@@ -159,11 +159,15 @@ func (m *Step) scan(ctx context.Context) error {
 		var matched []fsm.Kept
 		for i := range kept {
 			scanned, bytes = scanned+1, bytes+len(kept[i].Body)
-			if !kept[i].Dying && browse.Matches(&m.Filter, &kept[i].Message) {
-				if matched = append(matched, kept[i]); m.Limit > 0 && m.out.Moved+uint64(len(matched)) >= m.Limit {
-					next = kept[i].Sequence + 1
-					break
-				}
+			if !browse.Matches(&m.Filter, &kept[i].Message) {
+				continue
+			}
+			if kept[i].Dying {
+				m.out.Matched++
+				m.keep(1, "they wait for a queue that accepts them as dead letters")
+			} else if matched = append(matched, kept[i]); m.Limit > 0 && m.out.Moved+uint64(len(matched)) >= m.Limit {
+				next = kept[i].Sequence + 1
+				break
 			}
 		}
 		if matched, err = m.handleCorrupt(ctx, matched, batch.Corrupt, next); err == nil {
