@@ -191,6 +191,13 @@ func TestVhostsShareTheLimitOnRetainedMessages(t *testing.T) {
 	w.is("copies", w.cost(subscribeMQTT(firstOwner, "#")).Copies, int64(56))
 }
 
+func TestDeletionOfAVhostCountsItsRetainedMessages(t *testing.T) {
+	w := newTarget(t)
+	w.do(connectMQTT(firstOwner, 1, "c")...)
+	w.do(retainMQTT(firstOwner, 1, "a", "m"), retainMQTT(firstOwner, 1, "b", "m"))
+	w.is("final", w.PreviewVhostDeletion(1).Final, uint64(2))
+}
+
 func TestLimitOnRetainedMessagesIsScaled(t *testing.T) {
 	w, body := newTarget(t), strings.Repeat("m", MaxInlineBody-100)
 	w.do(connectMQTT(firstOwner, 1, "c")...)

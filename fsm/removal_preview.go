@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
+	"github.com/warrenmq/warren/fsm/internal/base/keyed"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
 	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 	"github.com/warrenmq/warren/fsm/internal/tables/trash"
@@ -177,7 +178,7 @@ func (m *Machine) PreviewVhostDeletion(number uint64) RemovalPreview {
 				trashed += e.Sizes.Count
 			}
 		}
-		n := totals.Messages + totals.Delayed + dying + trashed
+		n := totals.Messages + totals.Delayed + dying + trashed + stateOf(m).retained.Usage(number)[keyed.Count]
 		if v.settings.Protected || n == 0 && totals.Queues == 0 {
 			return RemovalPreview{}
 		}
