@@ -53,9 +53,9 @@ func TestImportAsksBeforeItTakesMessagesFromAnotherBroker(t *testing.T) {
 	nodeWithQueue(t)
 	live, file := startNode(t, anyPorts(t.TempDir())...), filepath.Join(t.TempDir(), "definitions.json")
 	must(t, os.WriteFile(file, fmt.Appendf(nil, `{"parameters": [{"vhost": "/", "component": "shovel", "name": "drain",
-		"value": {"src-uri": "amqp://guest:guest@%s", "src-queue": "orders", "dest-uri": "amqp://", "dest-queue": "q"}}]}`,
+		"value": {"src-uri": "amqp://guest:guest@%s/%%2F", "src-queue": "orders", "dest-uri": "amqp://", "dest-queue": "q"}}]}`,
 		live.amqp), 0o600))
-	expectOutput(t, "definitions import --dry-run "+file, 0, "takes messages from amqp://"+live.amqp)
+	expectOutput(t, "definitions import --dry-run "+file, 0, "takes messages from amqp://"+live.amqp+"/%2F")
 	if out := expectOutput(t, "definitions import "+file, 2, "--yes"); !strings.Contains(out, `"drain"`) {
 		t.Errorf("got %q, want the shovel's name", out)
 	}

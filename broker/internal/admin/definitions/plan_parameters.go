@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -111,7 +110,7 @@ func (p *planner) storeParameter(e *entry, component string) {
 		p.shovels[[2]string{e.vhost, name}] = true
 	}
 	if source := remoteSource(component, value, e.vhost); e.ok() && source != "" && source != remoteSource(component, stored, e.vhost) {
-		p.links.add(e.note(e.at, fmt.Sprintf("the %s takes messages from %s", component, source)))
+		p.links.add(e.note(e.at, "the %s takes messages from %s", component, source))
 	}
 }
 
