@@ -160,7 +160,8 @@ func (c *coverage) compare(began time.Time, history string, violation func(strin
 		case strings.HasSuffix(line, " is confirmed\n"):
 			for _, q := range queues[id] {
 				of := tracedCopy{id, q}
-				expect(of, c.count(of, fsm.MessageStored) == 1 || c.count(tracedCopy{id, ""}, fsm.MessageDelayed) == 1)
+				expect(of, c.count(of, fsm.MessageStored) == 1 ||
+					c.count(of, fsm.MessageDelayed)+c.count(tracedCopy{id, ""}, fsm.MessageDelayed) == 1)
 			}
 		case strings.Contains(line, " is delivered from "):
 			of := tracedCopy{id, w[5]}
@@ -182,9 +183,10 @@ func (c *coverage) compare(began time.Time, history string, violation func(strin
 
 // mayFollow lists the steps that can directly precede each step of a copy.
 var mayFollow = map[fsm.MessageEvent][]fsm.MessageEvent{
-	"stored": {""}, "delivered": {"stored", "requeued"}, "acknowledged": {"delivered"}, "rejected": {"delivered"},
+	"delayed": {""}, "released": {"delayed"},
+	"stored": {"", "released"}, "delivered": {"stored", "requeued"}, "acknowledged": {"delivered"}, "rejected": {"delivered"},
 	"requeued": {"delivered"}, "expired": {"stored", "requeued"}, "dropped": {"stored", "requeued", "delivered"},
-	"deleted": {"stored", "requeued", "delivered"}, "dead-lettered": {"rejected", "expired", "dropped"},
+	"deleted": {"delayed", "stored", "requeued", "delivered"}, "dead-lettered": {"rejected", "expired", "dropped"},
 }
 
 func isLifetime(steps []fsm.MessageEvent) bool {
@@ -206,7 +208,8 @@ func TestTraceComparisonFindsWrongSteps(t *testing.T) {
 		"1.3 p.1 of q is known to be acknowledged\n"
 	began := time.Now()
 	for steps, valid := range map[string]bool{"stored delivered acknowledged": true, "": false, "stored delivered": false,
-		"delivered stored acknowledged": false, "stored delivered rejected": false, "stored delivered acknowledged expired": false} {
+		"delivered stored acknowledged": false, "stored delivered rejected": false, "stored delivered acknowledged expired": false,
+		"delayed released stored delivered acknowledged": true, "delayed stored delivered acknowledged": false} {
 		c, of := coverage{span{began, began.Add(time.Minute)}, map[tracedCopy][]fsm.MessageEvent{}}, tracedCopy{"p.1", "q"}
 		for s := range strings.FieldsSeq(steps) {
 			c.steps[of] = append(c.steps[of], fsm.MessageEvent(s))
