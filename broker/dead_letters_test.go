@@ -130,6 +130,10 @@ func TestUnroutableDeadLettersAreRetried(t *testing.T) {
 func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newRejecter(t)
+		for level := range fsm.MaxFeatureLevel() {
+			_, err := m.session.submissions.Call(t.Context(), fsm.RaiseFeatureLevel{Level: level + 1})
+			check(t, err)
+		}
 		free := m.consumeDeadLetters("free")
 		m.reject(m.message("late", "stuck"), m.message("never", "stuck"))
 		check(t, m.channel.SettleTag(fsm.Reject, m.message("free", "last").Tag, false))
