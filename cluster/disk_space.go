@@ -60,9 +60,15 @@ type DiskSpace struct {
 
 // DiskSpace returns the state of this node's disk. ok is false unless a DiskPolicy is in effect.
 func (n *Node) DiskSpace() (_ DiskSpace, ok bool) {
+	if ok = n.hasDiskPolicy(); ok && !n.watchesSpace.Load() { // before the first check
+		return DiskSpace{Spare: !n.isLeader() && n.presumedSpare()}, true
+	}
 	s := n.space.State()
-	return DiskSpace{Full: s.Full, Spare: s.Spare}, n.hasDiskPolicy()
+	return DiskSpace{Full: s.Full, Spare: s.Spare}, ok
 }
+
+// presumedSpare reports whether this node counts as spare as a follower that has no verdict.
+func (n *Node) presumedSpare() bool { return !n.config.DiskPolicy.NeedAll && len(n.Voters()) > 2 }
 
 func (n *Node) hasDiskPolicy() bool {
 	return n.config.DiskPolicy != nil && n.featureLevel() >= levelSpareDisks
@@ -144,7 +150,7 @@ func (n *Node) checkSpace(w *spaceWatch) {
 	l := n.Leadership()
 	if !l.Local && n.space.State().Report == (space.Report{}) {
 		// If the disk fills at once, refuse entries until the leader says that it needs this node.
-		n.space.Decide(space.Verdict{Spare: !n.config.DiskPolicy.NeedAll && len(n.Voters()) > 2}, 0)
+		n.space.Decide(space.Verdict{Spare: n.presumedSpare()}, 0)
 	}
 	n.space.Measure()
 	if n.space.State().Full && n.raft.LastIndex() >= n.transport.LeaderCommit() && n.raft.logEndsInCurrentTerm() {
