@@ -53,7 +53,7 @@ func (r *queueProgress) backOff() {
 // retryIfDeleted starts a retry once the queue is deleted. The waiting dead letters then join its other
 // messages in the trash, which an operator may be about to restore.
 func (r *queueProgress) retryIfDeleted(m *fsm.Machine, number uint64) {
-	if r.stuck.Len() == 0 || r.deleted {
+	if r.stuck.Len() == 0 || r.deleted || m.FeatureLevel() < fsm.LevelFullTrash {
 		return
 	}
 	if _, exists := m.QueueByNumber(number); !exists {
