@@ -39,8 +39,8 @@ type Stats struct {
 	EventsDropped                         uint64 // events that did not fit in the leader's buffer
 	TraceDropped                          uint64 // steps and messages that traces and spans omitted because of a limit
 	ConnectionsOpened, ConnectionsRefused uint64
-	// PublishesDropped counts the publishes without confirms that were still waiting when their channel
-	// or connection closed.
+	// PublishesDropped counts the publishes without confirms that were dropped because their channel
+	// or connection was closing.
 	PublishesDropped uint64
 	// StreamMissed counts the messages that retention removed before a stream's consumer read them,
 	// once for each consumer.

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/frontend"
@@ -22,6 +23,9 @@ type channel struct {
 	lastQueue string // name of the last declared queue; only the channel's requests use it
 	prefetch  uint16 // the global prefetch count; only the channel's requests use it
 	confirms  confirms
+
+	confirmed atomic.Bool                   // the client uses confirms or transactions
+	refusal   atomic.Pointer[amqp091.Error] // the exception of a publish, unless confirmed is set
 
 	// closeSent is true once channel.close or close-ok is in the write buffer. No further frame may
 	// be sent on the channel. It is guarded by the lock of the connection's write buffer.
@@ -47,6 +51,7 @@ func (n *connection) openChannel(number uint16) error {
 		return amqp091.Errorf(amqp091.NotAllowed, 0,
 			"number of channels opened (%d) has reached the negotiated channel_max (%d)", count, n.channelMax)
 	}
+	n.crossedRefusal.Store(nil) // the client continues, so it has handled the channel's close
 	c := &channel{number: number, connection: n}
 	c.confirms.channel = c
 	if c.Channel, err = n.session.OpenChannel(uint32(number), c); err != nil {
@@ -75,12 +80,18 @@ func (c *channel) Failed(err error) {
 	n.server.log.Debug("closed AMQP channel with an exception", "peer", n.Peer(), "channel", c.number,
 		"code", uint16(x.Code), "reason", x.Text)
 	n.CountRefusal()
+	if x.Cause == amqp091.BasicPublishID && !c.confirmed.Load() {
+		c.refusal.Store(x)
+	}
 	c.sendFinal(&amqp091.ChannelClose{ReplyCode: uint16(x.Code), ReplyText: x.ReplyText(), Cause: x.Cause})
 }
 
 // sendCloseOk answers the client's channel.close. If the channel has failed, the server's own
 // channel.close came first, which the client must answer as in a simultaneous close.
-func (c *channel) sendCloseOk() { c.sendFinal(&amqp091.ChannelCloseOk{}) }
+func (c *channel) sendCloseOk() {
+	c.connection.crossedRefusal.CompareAndSwap(nil, c.refusal.Load())
+	c.sendFinal(&amqp091.ChannelCloseOk{})
+}
 
 // sendFinal sends the last method of the channel, channel.close or close-ok, after any pending
 // confirms.

@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -104,6 +105,20 @@ func (n *connection) sendLateFailures() {
 			c.Handler().Failed(err)
 		}
 	}
+}
+
+// withCrossedRefusal withholds close-ok if a publish without confirms was refused after the client had
+// begun to close. Clients such as pika then ignore the channel's exception, and would report success.
+// The crossing itself must not end the connection, because its other channels may still be in use.
+func (n *connection) withCrossedRefusal(end *closure) *closure {
+	x := n.crossedRefusal.Load()
+	for _, c := range n.session.Channels() {
+		x = cmp.Or(x, channelOf(c).refusal.Load())
+	}
+	if x == nil {
+		return end
+	}
+	return &closure{exception: amqp091.Errorf(x.Code, x.Cause, "messages without confirms were dropped: %s", x.Text)}
 }
 
 // sendFinal sends connection.close or close-ok after any pending confirms, which clients would

@@ -174,3 +174,51 @@ func TestAckCanBePipelinedAfterGet(t *testing.T) {
 		}
 	})
 }
+
+// pika ignores a channel's exception once it has begun to close the connection.
+func TestConnectionCloseReportsARefusalThatItCrossed(t *testing.T) {
+	closeChannel := func(ch *amqptest.Channel) {
+		ch.Send(&amqp091.ChannelClose{ReplyCode: 200})
+		ch.Expect(amqp091.ChannelCloseOkID)
+		ch.Send(&amqp091.ChannelCloseOk{})
+	}
+	for name, c := range map[string]struct {
+		confirms bool
+		react    func(*amqptest.Channel) // to the channel's exception
+		fails    bool
+	}{
+		"the connection's close crosses": {react: func(*amqptest.Channel) {}, fails: true},
+		"the channel's close crosses":    {react: closeChannel, fails: true},
+		"with confirms":                  {confirms: true, react: closeChannel},
+		"the client has answered":        {react: func(ch *amqptest.Channel) { ch.Send(&amqp091.ChannelCloseOk{}) }},
+		"the client continues":           {react: func(ch *amqptest.Channel) { closeChannel(ch); ch.Reopen() }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withNode(t, func(t *testing.T) {
+				node := startAlarmNode(t)
+				conn, ch := node.dial(t, nil)
+				q, dropped := ch.Queue("q"), uint64(3)
+				if c.confirms {
+					ch.Confirm()
+					dropped = 0
+				}
+				ch.Put("missing", "", "refused")
+				ch.Put("", q, "lost")
+				ch.PutMandatory("", q, "lost")
+				ch.ReceiveClose(amqp091.NotFound, amqp091.BasicPublishID, "")
+				ch.Put("", q, "lost")
+				c.react(ch)
+				conn.Send(0, &amqp091.ConnectionClose{ReplyCode: 200})
+				if c.fails {
+					conn.ReceiveClose(amqp091.NotFound, amqp091.BasicPublishID,
+						"messages without confirms were dropped: no exchange 'missing' in vhost '/'")
+				} else {
+					conn.Expect(0, amqp091.ConnectionCloseOkID)
+				}
+				if n := node.entry().Broker().Stats().PublishesDropped; n != dropped {
+					t.Errorf("%d publishes count as dropped, want %d", n, dropped)
+				}
+			})
+		})
+	}
+}

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/warrenmq/warren/broker/internal/frontend"
@@ -32,6 +33,8 @@ type connection struct {
 	names              amqp091.Strings
 
 	allocateFunc func(int) []byte // n.allocate, bound once to avoid an allocation per message
+
+	crossedRefusal atomic.Pointer[amqp091.Error] // a channel.refusal that the client's close has crossed
 
 	deliverable    context.Context // cancelled when the client can no longer receive messages
 	stopDeliveries context.CancelFunc
@@ -91,6 +94,7 @@ func (n *connection) close(end *closure) {
 	}
 	if end.byClient {
 		n.sendLateFailures()
+		end = n.withCrossedRefusal(end)
 	}
 	n.finish(end)
 }

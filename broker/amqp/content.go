@@ -71,7 +71,7 @@ func (c *channel) reportDropped(m *incoming) {
 	if m.parts != nil {
 		upload = m.parts.Upload
 	}
-	c.ReportDropped(m.exchange, m.key, upload)
+	c.ReportDropped(m.exchange, m.key, upload, c.confirmed.Load())
 }
 
 // readContent reads a content header or body frame.

@@ -117,7 +117,7 @@ func (c *channel) serveClosing(id amqp091.MethodID, args []byte) {
 	switch id {
 	case amqp091.BasicPublishID:
 		if m := (amqp091.BasicPublish{}); m.Decode(args) == nil {
-			c.ReportDropped(string(m.Exchange), string(m.RoutingKey), 0)
+			c.ReportDropped(string(m.Exchange), string(m.RoutingKey), 0, c.confirmed.Load())
 		}
 	case amqp091.ChannelCloseID:
 		c.Close(c.sendCloseOk)
@@ -195,6 +195,7 @@ func (c *channel) confirmSelect(m *amqp091.ConfirmSelect) error {
 		return nil
 	}
 	c.confirming = true
+	c.confirmed.Store(true)
 	c.EnableConfirms()
 	if m.NoWait {
 		return nil

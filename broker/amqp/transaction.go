@@ -17,6 +17,7 @@ func (c *channel) txSelect() error {
 		c.Fail(amqp091.Errorf(amqp091.PreconditionFailed, amqp091.TxSelectID, "cannot switch from confirm to tx mode"))
 		return nil
 	}
+	c.confirmed.Store(true)
 	c.EnableTransactions()
 	return c.DoQuick(0, func() error { c.send(&amqp091.TxSelectOk{}); return nil })
 }

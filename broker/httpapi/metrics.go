@@ -188,7 +188,7 @@ var (
 		counter("publishes_total", "Messages published by clients of this node.", func(s *broker.Stats) float64 { return float64(s.Publishes) }),
 		counter("confirms_total", "Publisher confirms sent to clients of this node.", func(s *broker.Stats) float64 { return float64(s.Confirms) }),
 		counter("unroutable_total", "Messages returned to their publishers as unroutable.", func(s *broker.Stats) float64 { return float64(s.Returned) }),
-		counter("publishes_dropped_total", "Publishes without confirms that this node dropped because they were still blocked when their channel or connection closed.", func(s *broker.Stats) float64 { return float64(s.PublishesDropped) }),
+		counter("publishes_dropped_total", "Publishes without confirms that this node dropped because their channel or connection was closing, after an error or while they were blocked.", func(s *broker.Stats) float64 { return float64(s.PublishesDropped) }),
 		counter("direct_replies_dropped_total", "Direct replies dropped because the requester stopped reading or closed its channel before reading them.", func(s *broker.Stats) float64 { return float64(s.RepliesDropped) }),
 		counter("events_dropped_total", "Events for amq.rabbitmq.event that were dropped because too many were waiting.", func(s *broker.Stats) float64 { return float64(s.EventsDropped) }),
 		counter("trace_dropped_total", "Steps or messages that live traces and spans omitted because of a limit.", func(s *broker.Stats) float64 { return float64(s.TraceDropped) }),

@@ -61,7 +61,7 @@ func (n *connection) publish(p *mqtt.Packet) error {
 			part := make([]byte, min(left, pieceBytes))
 			n.partBytes = len(part)
 			if _, err := io.ReadFull(n.reader, part); err != nil {
-				n.channel.ReportDropped(m.Exchange, m.RoutingKey, body.Upload)
+				n.channel.ReportDropped(m.Exchange, m.RoutingKey, body.Upload, p.QoS > 0)
 				return err
 			}
 			body.Append(part)

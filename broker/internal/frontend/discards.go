@@ -17,7 +17,11 @@ func (s *Session) ReportUnread(name string) {
 }
 
 // ReportDropped reports a message that is discarded because its channel is closing. upload may be 0.
-func (c *Channel) ReportDropped(exchange, key string, upload uint64) {
+// confirmed says whether the client awaits a confirm or a commit; other messages count as dropped.
+func (c *Channel) ReportDropped(exchange, key string, upload uint64, confirmed bool) {
+	if !confirmed {
+		c.session.conn.options.Broker.DroppedPublish()
+	}
 	if upload == 0 || upload != c.refusedUpload.Load() {
 		c.session.ReportDiscard(fsm.MessageDropped, "its channel or connection is closing", exchange, key)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/internode/link"
 	"github.com/warrenmq/warren/fsm"
 )
 
@@ -82,7 +83,7 @@ func (c *Channel) Publish(m *Message) error {
 	if b.channel != c || b.confirmed != confirmed || b.buffer != nil && b.buffer != m.Buffer {
 		s.Flush()
 		if !c.IsOpen() { // the batch was refused, so no later message may be published
-			c.ReportDropped(m.Exchange, m.RoutingKey, m.Upload)
+			c.ReportDropped(m.Exchange, m.RoutingKey, m.Upload, confirmed)
 			return nil
 		}
 	}
@@ -114,7 +115,7 @@ func (s *Session) Flush() {
 	// Publish would block the reader if an alarm has started since the messages were admitted.
 	err := c.backend.Submit(c.context, b.list, done)
 	for i := 0; err != nil && i < len(b.list); i++ {
-		c.ReportDropped(b.list[i].Exchange, b.list[i].RoutingKey, 0)
+		c.ReportDropped(b.list[i].Exchange, b.list[i].RoutingKey, 0, b.confirmed)
 	}
 	clear(b.list)
 	b.list, b.buffer = b.list[:0], nil
@@ -143,7 +144,7 @@ func (c *Channel) publishSingly(m *Message) error {
 	}
 	s.Flush()
 	if !c.IsOpen() { // the batch was refused, so no later message may be published
-		c.ReportDropped(m.Exchange, m.RoutingKey, m.Upload)
+		c.ReportDropped(m.Exchange, m.RoutingKey, m.Upload, c.tx != nil || needsConfirm(m.Token))
 		return nil
 	}
 	p := &singlePublish{channel: c, tx: c.tx, list: [1]broker.Publication{m.Publication}, sendBack: m.Return,
@@ -175,11 +176,11 @@ func (p *singlePublish) finish() {
 		return
 	}
 	c, m := p.channel, &p.list[0]
-	c.ReportDropped(m.Exchange, m.RoutingKey, m.Upload)
+	confirmed := p.tx != nil || needsConfirm(m.Token)
+	c.ReportDropped(m.Exchange, m.RoutingKey, m.Upload, confirmed)
 	// A client learns of the others from an error, or from a missing confirm or commit.
-	if !p.refused && p.tx == nil && !needsConfirm(m.Token) {
+	if !p.refused && !confirmed {
 		c.dropped.Add(1)
-		c.session.conn.options.Broker.DroppedPublish()
 	}
 }
 
@@ -267,7 +268,9 @@ func (c *Channel) answer(token uint64, r *fsm.Result) {
 		}
 	case r.Code < broker.NotLeader:
 		c.Abort(c.handler.PublishError(resultError(*r)))
+	case r.Code == link.Discarded && !needsConfirm(token): // an earlier publish was refused
+		c.session.conn.options.Broker.DroppedPublish()
 	}
-	// Any other code means that the outcome is unknown, the session has ended or an earlier publish
-	// was refused. The connection or the channel is about to close.
+	// With any other code, the outcome is unknown or the session has ended. The connection or the
+	// channel is about to close.
 }

@@ -28,7 +28,7 @@ func TestAcknowledgementAfterRefusedPublishIsDropped(t *testing.T) {
 }
 
 // The leader drops what follows a refused publish, so close-ok alone would mislead the client.
-func TestRefusalPrecedesConnectionCloseOk(t *testing.T) {
+func TestRefusalFailsTheConnectionClose(t *testing.T) {
 	onCluster(t, func(t *testing.T, c *testCluster) {
 		ch, other := c.connect(), c.connectTo(oldLeader)
 		ch.Put(ch.Exchange("x", "fanout"), "", "cached")
@@ -37,15 +37,17 @@ func TestRefusalPrecedesConnectionCloseOk(t *testing.T) {
 		c.cut(oldLeader, c.holder)
 		other.Call(&amqp091.ExchangeDelete{Exchange: "x"})
 		ch.Put("x", "", "forwarded")
+		ch.Put("", "source", "dropped by the leader")
 		ch.Ack(d.Tag, false)
 		ch.Conn.Send(0, &amqp091.ConnectionClose{ReplyCode: 200})
 		c.pass(inFlight)
 		c.Net.Heal()
-		ch.Conn.Expect(0, amqp091.ConnectionCloseOkID)
-		expectContents(other, "source", "message")
-		if e := ch.Conn.Waiting(ch.Number); e == nil || e.Method.ID() != amqp091.ChannelCloseID {
-			t.Error("close-ok was not preceded by the channel's exception")
+		ch.ReceiveClose(amqp091.NotFound, amqp091.BasicPublishID, "")
+		ch.Conn.ReceiveClose(amqp091.NotFound, amqp091.BasicPublishID, "")
+		if n := c.Server(c.nodes[c.holder]).Broker().Stats().PublishesDropped; n != 1 {
+			t.Errorf("%d publishes count as dropped, want 1", n)
 		}
+		expectContents(other, "source", "message")
 	})
 }
 
