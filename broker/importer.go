@@ -63,6 +63,11 @@ func (i *Importer) Close() { <-i.turn }
 // Draft returns a copy of the current definitions.
 func (i *Importer) Draft() (fsm.Draft, error) { return i.machine.Draft() }
 
+// Losses predicts what the policies of a draft would do to stored messages, in sentences.
+func (i *Importer) Losses(ctx context.Context, d fsm.Draft) []string {
+	return i.machine.PreviewPolicyLosses(d.Effects, i.leadership.clock.Now(), i.leadership.duties.TrashBounds(ctx)).Losses
+}
+
 // Definitions returns the current definitions of a vhost, or of the whole cluster for "".
 func (i *Importer) Definitions(vhost string) *fsm.Definitions {
 	return i.machine.Definitions(vhost)

@@ -28,6 +28,8 @@ type applyContext struct {
 	unprompted      bool   // no client has sent the messages of the current command; see isUnprompted
 	refusedBy       *queue // the oldest full queue that has refused the current publish
 
+	rulesChanged func(*queue) // only a Draft sets it
+
 	// The entry's effects, which are passed to the Observer. See Applied.
 	grown            []uint64
 	deleted          []uint64

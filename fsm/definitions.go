@@ -9,6 +9,7 @@ import (
 	"github.com/warrenmq/warren/fsm/internal/base/ordered"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
+	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/tables/access"
 	"github.com/warrenmq/warren/fsm/internal/tables/mqttsession"
 	"github.com/warrenmq/warren/fsm/internal/tables/trash"
@@ -130,7 +131,11 @@ func describeEach[Object, Row any](v ordered.View[Object], describe func(*Object
 // Draft is a private copy of a machine's users, vhosts, parameters, policies and topology at one
 // index. It has no messages. Changing it affects nothing else, so it can tell what a series of
 // commands would do. Its Machine is only for lookups.
-type Draft struct{ *Machine }
+type Draft struct {
+	*Machine
+	Effects    PolicyEffects // of the commands so far on the original's queues, without warnings
+	lastNumber uint64        // of the original's objects
+}
 
 // Draft returns a copy of the current state. It blocks Apply no longer than a snapshot does.
 func (m *Machine) Draft() (Draft, error) {
@@ -150,7 +155,7 @@ func (m *Machine) Draft() (Draft, error) {
 	}
 	copied := &Machine{opaqueState: s}
 	copied.featureLevel.Store(uint32(s.featureLevel))
-	return Draft{copied}, nil
+	return Draft{copied, PolicyEffects{rules: map[uint64]*arguments.Rules{}}, s.lastNumber}, nil
 }
 
 // Try applies a command to the draft as Apply would, and reports whether that changed anything.
@@ -160,6 +165,11 @@ func (d Draft) Try(c Command) (r Result, changed bool) {
 	defer d.mu.Unlock()
 	s := stateOf(d.Machine)
 	s.entry, s.events.entry = applyContext{bodies: &d.bodies}, Events{}
+	s.entry.rulesChanged = func(q *queue) {
+		if q.number <= d.lastNumber {
+			d.Effects.rules[q.number] = new(q.rules)
+		}
+	}
 	before := s.objectSum()
 	encoded := command.NewDecoder(command.Append(nil, c))
 	r, err := s.applyNext(&encoded, &d.hashes)

@@ -1,14 +1,12 @@
 package fsm
 
 import (
-	"fmt"
-
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
 
-// PreviewPolicyLosses predicts the messages that a change of a policy would evict at a time on the
-// cluster clock. Its Losses name all of them, and the queues that would stop dead-lettering.
+// PreviewPolicyLosses predicts the messages that a change of policies would evict or expire at a time on
+// the cluster clock. Its Losses name all of them, and the queues that would stop dead-lettering.
 func (m *Machine) PreviewPolicyLosses(e PolicyEffects, now int64, bounds func() TrashBounds) RemovalPreview {
 	var planned []plannedRemoval
 	var ending removal.Names
@@ -21,6 +19,12 @@ func (m *Machine) PreviewPolicyLosses(e PolicyEffects, now int64, bounds func() 
 			if p := s.planEviction(q, rules, now); p.sizes.Count > 0 {
 				planned = append(planned, p)
 			}
+			if q.expiresSooner(rules) {
+				p := s.plan(q, q.name, removal.AutoDeleted)
+				p.addAll(append(q.hiddenQueues(), q)...)
+				p.whenUnused = true
+				planned = append(planned, p)
+			}
 			if q.rules.RetainDeadLetters && !rules.RetainDeadLetters {
 				planned = append(planned, s.planDying(q))
 			}
@@ -28,14 +32,17 @@ func (m *Machine) PreviewPolicyLosses(e PolicyEffects, now int64, bounds func() 
 		m.mu.RUnlock()
 	}
 	preview, report := forecast(m, planned, bounds)
-	if preview.Losses = report.Sentences("queue"); ending.Count > 0 {
-		preview.Losses = append(preview.Losses, "this ends dead-lettering for "+ending.Describe("queue"))
-	}
-	if e.unexamined > 0 {
-		preview.Losses = append(preview.Losses, fmt.Sprintf("this may evict messages or end dead-lettering for %d "+
-			"queues and exchanges that were not checked", e.unexamined))
-	}
+	preview.Losses = report.PolicySentences(ending, e.unexamined)
 	return preview
+}
+
+// expiresSooner reports whether q is unused, and new rules would delete it sooner if it stays so.
+func (q *queue) expiresSooner(rules *arguments.Rules) bool {
+	period := rules.Expires
+	if q.mqtt != nil {
+		period = q.mqtt.Expires(period)
+	}
+	return q.isUnused() && period > 0 && (q.rules.Expires <= 0 || period < q.rules.Expires)
 }
 
 // planEviction returns the backlog that new rules would evict from q.

@@ -82,6 +82,9 @@ func (s *state) installRules(q *queue, r *resolvedRules) {
 	if q.mqtt != nil {
 		q.restrictMQTTRules()
 	}
+	if s.entry.rulesChanged != nil {
+		s.entry.rulesChanged(q)
+	}
 	s.dueHeaders.replace(deliverAt, q.rules.DeliverAtHeader)
 	if existed && q.rules.Expires > 0 && q.rules.Expires != expires { // the new x-expires period starts now
 		s.renewLease(q)

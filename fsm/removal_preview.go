@@ -42,6 +42,8 @@ type plannedRemoval struct {
 	sizes     msgstore.Sizes
 	memory    uint64 // of the messages in the trash
 	estimated bool   // sizes.Count may be inexact
+
+	whenUnused bool // the removal follows only if the queue stays unused
 }
 
 // plan starts a removal of messages from q, which the caller then adds.
@@ -157,6 +159,9 @@ func forecast(m *Machine, planned []plannedRemoval, bounds func() TrashBounds) (
 		if p.fate.IsFinal() {
 			preview.Final += p.sizes.Count
 		}
+		if p.whenUnused {
+			p.fate = p.fate.AfterExpiry()
+		}
 		report.Add(p.fate, p.name, p.sizes.Count, p.estimated)
 	}
 	return preview, report
@@ -182,10 +187,7 @@ func (m *Machine) PreviewVhostDeletion(number uint64) RemovalPreview {
 		if v.settings.Protected || n == 0 && totals.Queues == 0 {
 			return RemovalPreview{}
 		}
-		loss := fmt.Sprintf("this deletes %s and %s for good", removal.Plural(uint64(totals.Queues), "queue"), removal.Plural(n, "message"))
-		if trashed > 0 {
-			loss += fmt.Sprintf(", including %d in the trash", trashed)
-		}
+		loss := removal.VhostSentence(uint64(totals.Queues), n, trashed)
 		return RemovalPreview{Messages: n, Final: n, Losses: []string{loss}}
 	})
 }

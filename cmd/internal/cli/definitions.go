@@ -65,7 +65,7 @@ type importDefinitions struct {
 	File   string `arg:"" help:"Definitions file, or - for standard input."`
 	DryRun bool   `help:"Validate the file and report what would change, but change nothing."`
 	JSON   bool   `name:"json" help:"Print the report, or the file's problems, as JSON."`
-	Yes    bool   `help:"Start the shovels and federation links that take messages from another broker without asking."`
+	Yes    bool   `help:"Do not ask before policies remove queued messages, or shovels and federation links take messages from another broker."`
 }
 
 // Run imports the file and prints the report.
@@ -83,11 +83,14 @@ func (c *importDefinitions) Run(ctx context.Context, command *kong.Context, std 
 		return err
 	}
 	var report adminapi.Report
-	if err = c.confirmLinks(ctx, api, vhost, file, std); err == nil {
+	if err = c.confirmEffects(ctx, api, vhost, file, std); err == nil {
 		report, err = api.Import(ctx, vhost, file, c.DryRun)
 	}
 	if refusal, ok := errors.AsType[*adminapi.Error](err); ok && len(refusal.Problems) > 0 {
 		return c.invalid(std.Out, refusal.Problems)
+	}
+	if c.Yes || c.DryRun {
+		c.printEffects(std.Err, report)
 	}
 	switch {
 	case err != nil:

@@ -27,7 +27,7 @@ type setPolicy struct {
 	ApplyTo  string            `default:"all" enum:"all,queues,classic_queues,quorum_queues,streams,exchanges" help:"Objects the policy applies to: all, queues, classic_queues, quorum_queues, streams or exchanges."`
 	Priority int64             `placeholder:"N" help:"Policy priority. The highest-priority matching policy applies."`
 	Operator bool              `help:"Set an operator policy, which caps ordinary policies and queue arguments."`
-	Yes      bool              `help:"Do not ask before evicting messages or ending dead-lettering."`
+	Yes      bool              `help:"Do not ask before removing queued messages or ending dead-lettering."`
 }
 
 // Run sets the policy.
@@ -68,7 +68,7 @@ type deletePolicy struct {
 	adminTarget
 	Name     string `arg:"" help:"Policy name."`
 	Operator bool   `help:"Delete an operator policy."`
-	Yes      bool   `help:"Do not ask before evicting messages or ending dead-lettering."`
+	Yes      bool   `help:"Do not ask before removing queued messages or ending dead-lettering."`
 }
 
 // Run deletes the policy.

@@ -74,11 +74,11 @@ func (t *adminTarget) previewPolicy(ctx context.Context, conn *client.Connection
 }
 
 // mayLose reports whether the new policy, or one that could gain or lose a queue through the change, has a
-// key that limits or dead-letters messages.
+// key that limits, expires or dead-letters messages.
 func (c *policyChange) mayLose(ctx context.Context, conn *client.Connection) bool {
 	matters := func(definition map[string]any) bool {
-		return slices.ContainsFunc([]string{"max-length", "max-length-bytes", "max-age", "overflow", "dead-letter-exchange",
-			"dead-letter-strategy"}, func(key string) bool { return definition[key] != nil })
+		return slices.ContainsFunc([]string{"max-length", "max-length-bytes", "max-age", "overflow", "expires",
+			"dead-letter-exchange", "dead-letter-strategy"}, func(key string) bool { return definition[key] != nil })
 	}
 	var own map[string]any
 	_ = json.Unmarshal(c.Definition, &own) // a deletion has none

@@ -34,6 +34,7 @@ type entry struct {
 	index       int
 	vhost, name string
 	outcome     outcome
+	pending     bool // it is in planner.policies
 }
 
 func (e *entry) note(at value, format string, args ...any) Note {

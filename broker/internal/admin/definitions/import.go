@@ -53,6 +53,7 @@ func Import(ctx context.Context, i *broker.Importer, d *Document, o Options) (re
 	if err := p.plan(); err != nil {
 		return nil, err
 	}
+	losses := i.Losses(ctx, draft)
 	if !o.DryRun {
 		if err := p.hashPasswords(); err != nil {
 			return nil, err
@@ -65,7 +66,8 @@ func Import(ctx context.Context, i *broker.Importer, d *Document, o Options) (re
 		}
 	}
 	return &Report{DryRun: o.DryRun, Counts: p.counts, Skipped: p.skipped.located(),
-		Warnings: p.warnings.located(), Links: p.links.located(), Shovels: p.shovels, setsTracing: p.setsTracing}, nil
+		Warnings: p.warnings.located(), Links: p.links.located(), Losses: losses,
+		Shovels: p.shovels, setsTracing: p.setsTracing}, nil
 }
 
 func audit(i *broker.Importer, vhost string, report *Report, err error) {

@@ -31,7 +31,8 @@ type planner struct {
 	// ownExport means that Warren wrote the document, so its objects existed whatever their limits.
 	ownExport bool
 	lifted    []liftedLimit // limits that are removed until such objects are planned
-	reviews   []func()      // run once all objects are planned; see review
+	policies  []pendingPolicy
+	reviews   []func() // run once all objects are planned; see review
 
 	findings
 	counts  map[string]*Counts
@@ -105,7 +106,7 @@ func (p *planner) planContents(vhostEntries []*entry) {
 	for _, e := range vhostEntries {
 		p.planVhostLimits(e)
 	}
-	p.each(policies, p.planPolicy, "vhost", "name")
+	p.planPolicies()
 	p.each(exchanges, p.planExchange)
 	p.eachOrLater(queues, &untyped, p.planTypedQueue)
 	for _, e := range vhostEntries {
@@ -234,8 +235,11 @@ func (p *planner) resume(entries []*entry, plan func(*entry)) {
 	}
 }
 
-// finish counts an entry.
+// finish counts an entry, unless it is pending.
 func (p *planner) finish(e *entry) {
+	if e.pending {
+		return
+	}
 	if e.ok() {
 		e.warnOfUnknownKeys()
 	}

@@ -9,7 +9,6 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/warrenmq/warren/broker/diagnosis"
 	"github.com/warrenmq/warren/broker/internal/format/parameter"
 	"github.com/warrenmq/warren/broker/internal/format/spec"
 	"github.com/warrenmq/warren/fsm"
@@ -57,7 +56,7 @@ func (p *planner) planParameter(e *entry) (done bool) {
 		}
 	case component == parameter.OperatorPolicy, component == "policy":
 		value := e.child("value")
-		p.putPolicy(e, &value, component == parameter.OperatorPolicy)
+		p.readPolicy(e, &value, component == parameter.OperatorPolicy)
 		value.warnOfUnknownKeys()
 	default:
 		return false
@@ -166,26 +165,4 @@ func (p *planner) checkUpstream(e *entry, value string) {
 			e.skip("its links would consume from vhost %q; correct its uri, or set it separately", uri.Vhost)
 		}
 	}
-}
-
-func (p *planner) planPolicy(e *entry) {
-	e.name = e.label("name")
-	p.locate(e)
-	p.putPolicy(e, &e.object, false)
-}
-
-func (p *planner) putPolicy(e *entry, o *object, operator bool) {
-	o.require("pattern", "definition")
-	c := fsm.PutPolicy{Operator: operator, Name: e.name, Pattern: o.text("pattern", ""),
-		ApplyTo: o.keyword("apply-to", "all"), Priority: o.integer("priority")}
-	definition := o.settings("definition")
-	if !operator && p.dropInvalidMaxAge(e, c, definition) {
-		return
-	}
-	c.Definition = o.table("definition", definition)
-	p.change(e, e.vhost, func(vhost uint64) fsm.Command { c.Vhost = vhost; return c })
-	vhost := e.vhost
-	p.review(e, c.Definition, func(d diagnosis.Declaration) []string {
-		return append(p.draft.PolicyWarnings(vhost, c.Definition), d.PolicyWarnings(c.ApplyTo)...)
-	})
 }

@@ -26,6 +26,8 @@ type Report struct {
 	Warnings []Note             `json:"warnings"`
 	// Links names the shovels and upstreams that begin to take messages from another broker.
 	Links []Note `json:"links,omitempty"`
+	// Losses says which queued messages the policies remove, and whose dead-lettering they end.
+	Losses []string `json:"losses,omitempty"`
 	// Shovels holds the vhost and the name of each shovel that the import sets.
 	Shovels map[[2]string]bool `json:"-"`
 

@@ -190,6 +190,12 @@ func TestAdminDefinitions(t *testing.T) {
 	b.see("Imported good.json", markup)
 	c.awaitAPI("queues/shop/big", `"x-max-length":9007199254740993`)
 
+	c.api("POST", "exchanges/shop/amq.default/publish", `{"routing_key":"big","payload":"a","payload_encoding":"string","properties":{}}`)
+	b.visit("#/definitions")
+	check("limit.json", `{"policies":[{"vhost":"shop","name":"none","pattern":"big","definition":{"max-length":0}}]}`)
+	b.see(`This moves 1 message from queue "big" to the trash.`)
+	b.submit("Import")
+
 	b.visit("#/definitions")
 	for choice, path := range map[string]string{"The whole cluster": "definitions", "shop": "definitions/shop"} {
 		downloads := t.TempDir()

@@ -27,6 +27,9 @@ func Final(cause string) Fate { return Fate("deletes %s from %s for good, becaus
 // IsFinal reports whether the messages cannot be restored.
 func (f Fate) IsFinal() bool { return f != Trashed && f != DeadLettered }
 
+// AfterExpiry returns f for the messages of a queue that a new period of expiry would delete.
+func (f Fate) AfterExpiry() Fate { return "expires unused queues, and then " + f }
+
 // Names describes a set of queues, or of exchanges, by its first few names. Its zero value is empty.
 type Names struct {
 	first []string // in alphabetical order
@@ -44,8 +47,8 @@ func (n *Names) Add(name string) {
 	n.first = slices.Insert(n.first, at, name)[:min(n.Count, maxNamed)]
 }
 
-// Describe returns a text such as `queues "a", "b", "c" and 2 more`.
-func (n *Names) Describe(noun string) string {
+// describe returns a text such as `queues "a", "b", "c" and 2 more`.
+func (n *Names) describe(noun string) string {
 	var quoted []string
 	for _, name := range n.first {
 		quoted = append(quoted, strconv.Quote(name))
@@ -80,17 +83,39 @@ func (r Report) Add(f Fate, name string, messages uint64, estimated bool) {
 // Sentences returns one sentence for each fate. noun is the kind of the origins.
 func (r Report) Sentences(noun string) (list []string) {
 	for _, f := range slices.Sorted(maps.Keys(r)) {
-		count := Plural(r[f].messages, "message")
+		count := plural(r[f].messages, "message")
 		if r[f].estimated {
 			count = "about " + count
 		}
-		list = append(list, "this "+fmt.Sprintf(string(f), count, r[f].origins.Describe(noun)))
+		list = append(list, "this "+fmt.Sprintf(string(f), count, r[f].origins.describe(noun)))
 	}
 	return list
 }
 
-// Plural returns a number with its noun.
-func Plural(n uint64, noun string) string {
+// PolicySentences is Sentences for a change of policies. ending names the queues that would stop
+// dead-lettering, and unexamined counts the queues and exchanges that r omits.
+func (r Report) PolicySentences(ending Names, unexamined int) []string {
+	list := r.Sentences("queue")
+	if ending.Count > 0 {
+		list = append(list, "this ends dead-lettering for "+ending.describe("queue"))
+	}
+	if unexamined > 0 {
+		list = append(list, fmt.Sprintf("this may evict messages or end dead-lettering for %d "+
+			"queues and exchanges that were not checked", unexamined))
+	}
+	return list
+}
+
+// VhostSentence describes the deletion of a vhost. messages includes the trashed ones.
+func VhostSentence(queues, messages, trashed uint64) string {
+	text := fmt.Sprintf("this deletes %s and %s for good", plural(queues, "queue"), plural(messages, "message"))
+	if trashed > 0 {
+		text += fmt.Sprintf(", including %d in the trash", trashed)
+	}
+	return text
+}
+
+func plural(n uint64, noun string) string {
 	if n != 1 {
 		noun += "s"
 	}

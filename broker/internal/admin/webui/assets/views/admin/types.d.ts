@@ -110,4 +110,6 @@ export interface ImportReport {
   counts: Record<string, ImportCounts>;
   skipped: ImportNote[] | null;
   warnings: ImportNote[] | null;
+  links?: ImportNote[];
+  losses?: string[];
 }

@@ -10,6 +10,7 @@ import { confirmDialog } from '../../ui/dialog.js';
 import { saveFile } from '../../ui/download.js';
 import { labelled, selectField } from '../../ui/fields.js';
 import { grid, heading, notice, section } from '../../ui/layout.js';
+import { lossNotice } from '../trash/preview.js';
 import { reportView } from './report.js';
 
 const MAX_FILE_BYTES = 64 * 1024 * 1024;
@@ -101,17 +102,17 @@ function unreadable() {
  * Returns a warning for each section whose changes do more than add an object.
  * @param {ImportReport} plan
  */
-function risks({ counts }) {
+function risks({ counts, links = [], losses = [] }) {
   /** @param {string} name */
   const changes = (name) => counts[name]?.created > 0 || counts[name]?.updated > 0;
   const sentences = [
     counts.users?.updated > 0 &&
       'Replaced users get the passwords and tags in the file. If you are one of them, that can lock you out.',
-    (changes('policies') || changes('parameters')) &&
-      'A policy with a length limit drops messages that are already queued.',
     changes('parameters') && 'Shovels start at once, with the URIs in the file.',
+    ...links.map(({ name, reason }) => `${name}: ${reason}.`),
   ].filter(Boolean);
   return [
+    lossNotice({ losses }),
     sentences.length > 0 && notice('warning', sentences.join(' ')),
     h('p', { class: 'muted' }, 'Objects that the file does not name stay as they are.'),
   ];

@@ -64,7 +64,7 @@ export async function previewQueues(queues, action) {
   return all;
 }
 
-/** @param {Preview} preview */
+/** @param {Pick<Preview, 'losses'>} preview */
 export function lossNotice({ losses }) {
   /** @param {string} text */
   const sentence = (text) => h('div', {}, errorText(text).replace(/\.?$/, '.'));
