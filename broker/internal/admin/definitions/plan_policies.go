@@ -15,7 +15,7 @@ type pendingPolicy struct {
 }
 
 // planPolicies plans the user policies and then the operator policies, each in order of precedence. In
-// another order, a queue could get a lower limit for a moment, and lose messages that its own policy keeps.
+// another order, a new policy could apply for a moment, and evict messages that a queue's own policy keeps.
 func (p *planner) planPolicies() {
 	p.each(policies, func(e *entry) {
 		e.name = e.label("name")
