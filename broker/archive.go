@@ -63,8 +63,19 @@ func (b *Broker) StreamLog(ctx context.Context, client Client, from uint64, w io
 	return err
 }
 
-func (b *Broker) openLog(ctx context.Context, id *auth.Identity, from uint64) (*cluster.LogReader, error) {
+// permitLog also refuses while this node lacks messages, because its hash would spoil an archive.
+func (b *Broker) permitLog(ctx context.Context, id *auth.Identity) error {
 	if err := b.permitBackup(ctx, id); err != nil {
+		return err
+	}
+	if err := b.machine.Incomplete(); err != nil {
+		return errorf(Overloaded, "OVERLOADED - this node cannot send its log until it is repaired: %v", err)
+	}
+	return nil
+}
+
+func (b *Broker) openLog(ctx context.Context, id *auth.Identity, from uint64) (*cluster.LogReader, error) {
+	if err := b.permitLog(ctx, id); err != nil {
 		return nil, err
 	}
 	node, ok := b.node.(logNode)
@@ -81,7 +92,7 @@ func (b *Broker) openLog(ctx context.Context, id *auth.Identity, from uint64) (*
 // sendLog writes everything that has been confirmed so far, and a heartbeat that says so.
 func (b *Broker) sendLog(ctx context.Context, id *auth.Identity, reader *cluster.LogReader, out *bufio.Writer) error {
 	beat := logstream.Heartbeat{Time: b.Now(), FeatureLevel: b.FeatureLevel()}
-	if err := b.permitBackup(ctx, id); err != nil { // its barrier fails on a partitioned node
+	if err := b.permitLog(ctx, id); err != nil { // its barrier fails on a partitioned node
 		return err
 	}
 	beat.Index, beat.Hash = b.machine.Hash()

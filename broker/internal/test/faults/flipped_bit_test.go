@@ -2,13 +2,17 @@ package faults
 
 import (
 	"bytes"
+	"context"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/warrenmq/warren/broker"
+	"github.com/warrenmq/warren/broker/internal/auth"
 	"github.com/warrenmq/warren/broker/internal/test/nodetest"
 	"github.com/warrenmq/warren/broker/server"
 	"github.com/warrenmq/warren/client"
@@ -404,6 +408,18 @@ func (f *flipFixture) publishBeyondTheLog() {
 
 func shortLog(c *server.Config) { c.Cluster.SnapshotBytes = 256 << 10 }
 
+// expectNoLogStream checks that a node which lacks messages does not put its hash into an archive.
+func (f *flipFixture) expectNoLogStream(n *nodetest.Node) {
+	ctx, cancel := context.WithTimeout(auth.NewContext(f.Context(), auth.Embedded("archiver")), time.Second)
+	defer cancel()
+	var stream bytes.Buffer
+	if err := n.Broker().StreamLog(ctx, broker.Client{}, 0, &stream); stream.Len() > 0 || broker.AsError(err).Code != broker.Overloaded {
+		_, own := n.Machine().Hash()
+		_, intact := f.node.Machine().Hash()
+		f.Errorf("%s sent %d bytes and ended with %v; its hash is %x, and the leader's %x", n.ID, stream.Len(), err, own, intact)
+	}
+}
+
 func TestFlippedBitOnASurvivorNeedsOnlyItsDeletion(t *testing.T) {
 	root := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -421,6 +437,7 @@ func TestFlippedBitOnASurvivorNeedsOnlyItsDeletion(t *testing.T) {
 		added := []*nodetest.Node{f.cluster.Add(), f.cluster.Add()}
 		for _, n := range added {
 			f.cluster.Await("the corrupt snapshot", func() bool { return n.Machine().Incomplete() != nil })
+			f.expectNoLogStream(n)
 		}
 		f.move(corruptOf("q"), 1)
 		for _, n := range added {
