@@ -138,3 +138,25 @@ func TestLoweredLimitTrimsInSeveralSteps(t *testing.T) {
 		f.wantAfter(0, "q", 10)
 	})
 }
+
+// Below LevelFullTrash, a retry would discard the dead letters, which a binding could still save until then.
+func TestDeletionHastensTheRetryOnlyWithTheFullTrash(t *testing.T) {
+	for level, want := range map[uint16]int{fsm.LevelFullTrash - 1: 1, fsm.LevelFullTrash: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFixture(t)
+			for next := range level {
+				f.call(fsm.RaiseFeatureLevel{Level: next + 1})
+			}
+			f.call(fsm.PutQueue{Vhost: 1, Name: "q", Durable: true, Arguments: f.table(amqp091.Map{
+				"x-message-ttl": int64(1), "x-dead-letter-exchange": "amq.direct", "x-queue-type": "quorum",
+				"x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"})})
+			f.call(fsm.Publish{Vhost: 1, RoutingKey: "q"})
+			f.wantAfter(MinDeadLetterRetry/2, "q", 0)
+			f.call(fsm.DeleteQueue{Vhost: 1, Name: "q"})
+			f.wantAfter(MinDeadLetterRetry/4, "q", 0)
+			if got := len(f.machine.DyingQueues()); got != want {
+				t.Errorf("level %d: %d queues have dead letters, want %d", level, got, want)
+			}
+		})
+	}
+}
