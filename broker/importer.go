@@ -126,7 +126,7 @@ func (i *Importer) Apply(ctx context.Context, changes []Change) error {
 			return err
 		}
 		switch c.(type) {
-		case fsm.PutPolicy, fsm.PutVhostSettings:
+		case fsm.PutPolicy, fsm.PutPolicies, fsm.PutVhostSettings:
 			if err := flush(); err != nil {
 				return err
 			}
@@ -179,7 +179,7 @@ func (i *Importer) applyTogether(ctx context.Context, window []pendingChange) (f
 
 // applyAlone applies a command that needs more than a place in the log.
 func (i *Importer) applyAlone(ctx context.Context, v fsm.VhostInfo, c fsm.Command) (err error) {
-	if _, isPolicy := c.(fsm.PutPolicy); isPolicy {
+	if _, isSettings := c.(fsm.PutVhostSettings); !isSettings {
 		_, err = i.leadership.changePolicies(ctx, i.submissions, v, c, nil)
 		return err
 	}

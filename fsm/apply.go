@@ -276,6 +276,8 @@ func (s *state) dispatch(c Command) Result {
 		return s.applyPutLimit(c)
 	case *PutPolicy:
 		return s.applyPutPolicy(c)
+	case *PutPolicies:
+		return s.applyPutPolicies(c)
 	case *DeletePolicy:
 		return s.applyDeletePolicy(c)
 	case *PutUser:

@@ -55,6 +55,7 @@ type (
 	FoundCluster          = command.FoundCluster
 	RaiseFeatureLevel     = command.RaiseFeatureLevel
 	PutPolicy             = command.PutPolicy
+	PutPolicies           = command.PutPolicies
 	DeletePolicy          = command.DeletePolicy
 	PutLimit              = command.PutLimit
 	PutUser               = command.PutUser
@@ -183,6 +184,7 @@ const (
 	OpFoundCluster          = command.OpFoundCluster
 	OpRaiseFeatureLevel     = command.OpRaiseFeatureLevel
 	OpPutPolicy             = command.OpPutPolicy
+	OpPutPolicies           = command.OpPutPolicies
 	OpDeletePolicy          = command.OpDeletePolicy
 	OpPutLimit              = command.OpPutLimit
 	OpPutUser               = command.OpPutUser

@@ -255,6 +255,11 @@ func (e *estimator) topologyWork(c Command) (work int) {
 		return len(c.Write) + len(c.Read)
 	case PutPolicy:
 		return e.policyWork(c.Vhost) + len(c.Pattern)
+	case PutPolicies:
+		for _, p := range c.Policies {
+			work += len(p.Pattern)
+		}
+		return e.policyWork(c.Vhost) + work
 	case DeletePolicy:
 		return e.policyWork(c.Vhost)
 	case DeleteExchange:

@@ -155,8 +155,7 @@ func (m *Machine) Draft() (Draft, error) {
 	}
 	copied := &Machine{opaqueState: s}
 	copied.featureLevel.Store(uint32(s.featureLevel))
-	effects := PolicyEffects{rules: map[uint64]*arguments.Rules{}, strictest: map[uint64]*arguments.Rules{}}
-	return Draft{copied, effects, s.lastNumber}, nil
+	return Draft{copied, PolicyEffects{rules: map[uint64]*arguments.Rules{}}, s.lastNumber}, nil
 }
 
 // Try applies a command to the draft as Apply would, and reports whether that changed anything.
@@ -168,7 +167,7 @@ func (d Draft) Try(c Command) (r Result, changed bool) {
 	s.entry, s.events.entry = applyContext{bodies: &d.bodies}, Events{}
 	s.entry.rulesChanged = func(q *queue) {
 		if q.number <= d.lastNumber {
-			d.Effects.add(q.number, q.rules, q.stream != nil)
+			d.Effects.rules[q.number] = new(q.rules)
 		}
 	}
 	before := s.objectSum()

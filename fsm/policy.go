@@ -27,7 +27,7 @@ func (s *state) checkPutPolicy(c *PutPolicy) (before, after *policy.Policy, r Re
 		return nil, nil, command.NoVhost(c.Vhost)
 	}
 	if before, after, r = v.policies.CheckPut(c, s.featureLevel); r.Code == OK {
-		r = v.checkPolicyLimits(before, after)
+		r = v.checkPolicyLimits(policy.Replacement{Before: before, After: after})
 	}
 	return before, after, r
 }
@@ -39,6 +39,25 @@ func (s *state) applyPutPolicy(c *PutPolicy) Result {
 	}
 	s.changePolicy(s.vhosts[c.Vhost], before, after)
 	return Result{Created: before == nil}
+}
+
+func (s *state) applyPutPolicies(c *PutPolicies) Result {
+	v := s.vhosts[c.Vhost]
+	if v == nil {
+		return command.NoVhost(c.Vhost)
+	}
+	batch, r := v.policies.CheckBatch(c.Policies, s.featureLevel)
+	if r.Code == OK {
+		r = v.checkPolicyLimits(batch.Replacements...)
+	}
+	if r.Code != OK {
+		return r
+	}
+	for _, p := range batch.Replacements {
+		s.recordPolicy(v, p.Before, p.After)
+	}
+	s.updatePolicies(v, v.policies.ReplaceAll(batch))
+	return Result{}
 }
 
 func (s *state) applyDeletePolicy(c *DeletePolicy) Result {
@@ -54,9 +73,14 @@ func (s *state) applyDeletePolicy(c *DeletePolicy) Result {
 	return Result{}
 }
 
-// changePolicy replaces a policy of v, and updates its queues and exchanges. Each object is updated
-// independently of the others, so their order does not matter.
+// changePolicy replaces a policy of v, and updates its queues and exchanges.
 func (s *state) changePolicy(v *vhost, before, after *policy.Policy) {
+	s.recordPolicy(v, before, after)
+	s.updatePolicies(v, v.policies.Replace(before, after))
+}
+
+// recordPolicy accounts for the replacement of a policy, and records its event.
+func (s *state) recordPolicy(v *vhost, before, after *policy.Policy) {
 	if before != nil {
 		s.charge(v, before.Size(), -1)
 	}
@@ -64,7 +88,12 @@ func (s *state) changePolicy(v *vhost, before, after *policy.Policy) {
 		s.charge(v, after.Size(), 1)
 	}
 	s.events.recordPolicy(before, after)
-	c, resolved := v.policies.Replace(before, after), rulesCache{known: make(map[rulesKey]*resolvedRules)}
+}
+
+// updatePolicies gives the queues and exchanges of v their policies after a change. Each object is updated
+// independently of the others, so their order does not matter.
+func (s *state) updatePolicies(v *vhost, c policy.Change) {
+	resolved := rulesCache{known: make(map[rulesKey]*resolvedRules)}
 	for q := range s.queuesOf(v) {
 		if g := c.After(q.policies, q.number, q.policyTarget()); g != q.policies {
 			s.replacePolicy(v, &q.policies, g)
@@ -140,9 +169,11 @@ func (m *Machine) Policy(vhost uint64, operator bool, name string) (PolicyInfo, 
 }
 
 // MayLimit returns a function that tells, by a queue's name, whether a policy may give it a length
-// limit once the PutPolicy or DeletePolicy c is applied to the current state. The function takes no
-// lock.
+// limit once the change of policies c is applied to the current state. The function takes no lock.
 func (m *Machine) MayLimit(vhost uint64, c Command) func(queue string) bool {
+	if _, ok := c.(PutPolicies); ok { // too rare to justify compiling all its patterns again
+		return func(string) bool { return true }
+	}
 	m.precompile(c)
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"cmp"
-
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
@@ -18,7 +16,7 @@ func (m *Machine) PreviewPolicyLosses(e PolicyEffects, now int64, bounds func() 
 			if q.rules.DeadLetter && !rules.DeadLetter {
 				ending.Add(q.name)
 			}
-			if p := s.planEviction(q, cmp.Or(e.strictest[number], rules), now); p.sizes.Count > 0 {
+			if p := s.planEviction(q, rules, now); p.sizes.Count > 0 {
 				planned = append(planned, p)
 			}
 			if q.expiresSooner(rules) {

@@ -12,7 +12,7 @@ import (
 // The leader matches costly policies before it proposes a command; see package policy.
 
 // MatchPolicies returns a command with the same effect as c, which Apply handles without much
-// pattern matching. That is c itself unless it is a costly PutPolicy, DeletePolicy, PutQueue or
+// pattern matching. That is c itself unless it is a costly change of policies, PutQueue or
 // PutExchange. The time is saved only if the vhost's policies do not change until it is applied.
 func (m *Machine) MatchPolicies(ctx context.Context, c Command) (Command, error) {
 	return m.MatchPoliciesPaced(c, func(int) error { return ctx.Err() })
@@ -21,14 +21,34 @@ func (m *Machine) MatchPolicies(ctx context.Context, c Command) (Command, error)
 // MatchPoliciesPaced is MatchPolicies, but calls pace before each pattern runs, with a bound on its
 // work in steps of about 15 ns. pace may block, and its error ends the call.
 func (m *Machine) MatchPoliciesPaced(c Command, pace func(steps int) error) (Command, error) {
-	m.precompile(c)
-	m.mu.RLock()
-	job := stateOf(m).planMatches(c)
-	m.mu.RUnlock()
+	var job *policy.Job
+	if puts, ok := c.(PutPolicies); ok {
+		job = m.planBatch(puts)
+	} else {
+		m.precompile(c)
+		m.mu.RLock()
+		job = stateOf(m).planMatches(c)
+		m.mu.RUnlock()
+	}
 	if job == nil {
 		return c, nil
 	}
 	return job.Run(c, pace)
+}
+
+// planBatch is like planMatches, but compiles the patterns without a lock.
+func (m *Machine) planBatch(c PutPolicies) *policy.Job {
+	set, level := m.copyPolicies(c.Vhost)
+	if set == nil {
+		return nil
+	}
+	batch, r := set.CheckBatch(c.Policies, level)
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if v := stateOf(m).vhosts[c.Vhost]; v != nil && r.Code == OK {
+		return set.PlanBatch(batch, stateOf(m).governed(v), level)
+	}
+	return nil
 }
 
 // precompile compiles the patterns of a command, so that no lock is held meanwhile.

@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"cmp"
-
 	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/tables/policy"
@@ -13,16 +11,7 @@ type PolicyEffects struct {
 	Warnings []string // a few sentences
 
 	rules      map[uint64]*arguments.Rules // the new rules of the affected queues, by number
-	strictest  map[uint64]*arguments.Rules // after several changes, the lowest limits that each has had
 	unexamined int
-}
-
-// add records one of several changes of a queue's rules. Each of them can evict messages.
-func (e *PolicyEffects) add(queue uint64, rules arguments.Rules, stream bool) {
-	e.rules[queue] = &rules
-	if stream || rules.Overflow == arguments.DropHead {
-		e.strictest[queue] = new(rules.WithLowerLimits(cmp.Or(e.strictest[queue], &rules)))
-	}
 }
 
 // PreviewPolicy returns what a PutPolicy or DeletePolicy would do to a

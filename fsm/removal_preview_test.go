@@ -101,29 +101,3 @@ func TestPreviewOfAPolicyCountsWhatItEvicts(t *testing.T) {
 		w.is(fmt.Sprint("the losses of ", c.keys), strings.Join(p.Losses, "\n"), c.want)
 	}
 }
-
-// An import sets one policy at a time, so a queue can fall back to another policy in between.
-func TestDraftCountsWhatAPassingLimitEvicts(t *testing.T) {
-	limit := func(name, pattern string, priority int64, key string, n int32) PutPolicy {
-		return PutPolicy{Vhost: 1, Name: name, Pattern: pattern, ApplyTo: "all", Priority: priority, Definition: encodeTable(key, n)}
-	}
-	for _, c := range []struct {
-		arguments []any
-		key, want string
-	}{
-		{nil, "max-length", `this moves 98 messages from queue "q" to the trash`},
-		{[]any{"x-queue-type", "stream"}, "max-length-bytes", `this moves about 99 messages from queue "q" to the trash`},
-		{[]any{"x-overflow", "reject-publish"}, "max-length", ""},
-	} {
-		w := newHarnessAt(t, feature.Max)
-		w.one(limit("own", "^q", 9, c.key, 1<<20))
-		w.one(limit("fallback", "^q", 0, c.key, 2))
-		w.filledQueue("q", 100, c.arguments...)
-		draft, err := w.Draft()
-		w.is("the draft's error", err, nil)
-		draft.Try(limit("own", "^other", 9, c.key, 1<<20))
-		draft.Try(limit("fallback", "^q", 0, c.key, 1<<20))
-		p := w.PreviewPolicyLosses(draft.Effects, stateOf(w.Machine).clock, ampleTrash)
-		w.is(fmt.Sprint("the losses of ", c.arguments), strings.Join(p.Losses, "\n"), c.want)
-	}
-}

@@ -279,17 +279,24 @@ func (v *vhost) checkBindingLimits(b *binding) Result {
 	return v.checkTopologyBytes("bind to exchange", b.source.name, b.size().Bytes())
 }
 
-// checkPolicyLimits never refuses an operator policy, nor one that is no larger than the one that it
-// replaces. before may be nil.
-func (v *vhost) checkPolicyLimits(before, after *policy.Policy) Result {
-	more := after.Size().Bytes()
-	if before != nil {
-		more -= min(more, before.Size().Bytes())
+// checkPolicyLimits never refuses operator policies, nor policies that are no larger than those that
+// they replace.
+func (v *vhost) checkPolicyLimits(changes ...policy.Replacement) Result {
+	var added, removed uint64
+	var name string
+	for _, c := range changes {
+		if c.After.IsOperator() {
+			continue
+		}
+		added, name = added+c.After.Size().Bytes(), c.After.Info().Name
+		if c.Before != nil {
+			removed += c.Before.Size().Bytes()
+		}
 	}
-	if more == 0 || after.IsOperator() {
+	if added <= removed {
 		return Result{}
 	}
-	return v.checkTopologyBytes("set policy", after.Info().Name, more)
+	return v.checkTopologyBytes("set policy", name, added-removed)
 }
 
 // checkCursorLimits refuses a cursor that does not exist yet and would exceed a limit.

@@ -15,8 +15,15 @@ func (c *importDefinitions) confirmEffects(ctx context.Context, api *adminapi.Cl
 		return nil
 	}
 	preview, err := api.Import(ctx, vhost, file, true)
-	if err != nil || len(preview.Links)+len(preview.Losses) == 0 {
+	if err != nil {
 		return err
+	}
+	changes := func(section string) bool { n := preview.Counts[section]; return n.Created+n.Updated > 0 }
+	if preview.Losses == nil && (changes("policies") || changes("parameters")) {
+		preview.Losses = []string{"the effect of policies and parameters on queues was not checked: " + errNoPrediction.Error()}
+	}
+	if len(preview.Links)+len(preview.Losses) == 0 {
+		return nil
 	}
 	c.printEffects(std.Err, preview)
 	if keyboard(std.In) == nil || c.File == standardStream {

@@ -1,9 +1,13 @@
 package cli
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -52,5 +56,60 @@ func TestImportEvictsNothingThatALaterPolicyKeeps(t *testing.T) {
 			expectOutput(t, "definitions import "+file, 0, "imported")
 			expectOutput(t, "purge q", 0, "purged 3 messages")
 		})
+	}
+}
+
+// With one policy at a time, each of these edits would give the queue the limit of cap in between.
+func TestImportGivesAQueueOnlyItsFinalLimit(t *testing.T) {
+	policy := func(name, pattern string, priority, limit int) string {
+		return fmt.Sprintf(`{"vhost": "/", "name": %q, "pattern": %q, "priority": %d, "definition": {"max-length": %d}}`,
+			name, pattern, priority, limit)
+	}
+	for name, edits := range map[string][]string{
+		"the fallback is raised":   {policy("own", "^other", 9, 9), policy("cap", ".*", 0, 9)},
+		"a new policy takes over":  {policy("own", "^other", 9, 9), policy("new", "^q", 5, 9)},
+		"two policies swap queues": {policy("own", "^other", 9, 9), policy("others", "^q", 8, 9)},
+		"only priorities change":   {policy("own", "^q", -1, 9), policy("cap", ".*", -2, 1)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			nodeWithQueue(t)
+			before := writePolicies(t, capAtOne, policy("own", "^q", 9, 9), policy("others", "^other", 8, 9))
+			expectOutput(t, "definitions import "+before, 0, "imported")
+			warren(t, "a\nb\nc\n", "publish", "", "q")
+			expectOutput(t, "definitions import "+writePolicies(t, edits...), 0, "imported")
+			warren(t, "d\n", "publish", "", "q")
+			expectOutput(t, "purge q", 0, "purged 4 messages")
+			expectOutput(t, "definitions import "+writePolicies(t, edits...), 0, "nothing was changed")
+		})
+	}
+}
+
+func TestImportRefusesMorePoliciesThanOneCommandHolds(t *testing.T) {
+	nodeWithQueue(t)
+	var policies []string
+	for n := range 600 {
+		policies = append(policies, fmt.Sprintf(`{"vhost": "/", "name": "p%d", "pattern": "^none", "definition": {"ha-params": [%q]}}`,
+			n, strings.Repeat("x", 15_000)))
+	}
+	file := writePolicies(t, policies...)
+	expectOutput(t, "definitions import "+file, 1, "at most 8 MiB; import them in parts")
+	expectOutput(t, "list policies --json", 0, "[]")
+}
+
+func TestImportAsksIfTheLeaderPredictsNoLosses(t *testing.T) {
+	for section, status := range map[string]int{"policies": 2, "parameters": 2, "queues": 0} {
+		var imports atomic.Int32
+		leader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPost && !strings.Contains(r.URL.RawQuery, "dry") {
+				imports.Add(1)
+			}
+			fmt.Fprintf(w, `{"counts": {%q: {"updated": 1}}}`, section)
+		}))
+		want := map[int]string{0: "imported", 2: "does not predict lost messages"}[status]
+		expectOutput(t, "definitions import --http "+leader.Listener.Addr().String()+" "+writePolicies(t, capAtOne), status, want)
+		leader.Close()
+		if imported := imports.Load() > 0; imported != (status == 0) {
+			t.Errorf("%s: imported is %v with status %d", section, imported, status)
+		}
 	}
 }

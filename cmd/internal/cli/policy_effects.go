@@ -15,6 +15,8 @@ import (
 	"github.com/warrenmq/warren/protocol/native"
 )
 
+var errNoPrediction = errors.New("the leader's release does not predict lost messages")
+
 // policyChange is the body of a request for a preview.
 type policyChange struct {
 	Delete     bool            `json:"delete,omitempty"`
@@ -62,7 +64,7 @@ func (t *adminTarget) previewPolicy(ctx context.Context, conn *client.Connection
 	case err == nil && preview.Losses != nil:
 		return preview.Losses, preview.Warnings
 	case err == nil:
-		err = errors.New("the leader's release does not predict lost messages")
+		err = errNoPrediction
 	}
 	unchecked := []string{"the effect on queues was not checked: " + err.Error()}
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)

@@ -57,6 +57,7 @@ func samples() []Command {
 		&AppendToStream{3, "name", true, 8, 1, append(AppendStreamEntry(nil, 9, 1, []byte("eu")), "\x00\x00\x00\x01m"...)},
 		&StoreOffset{3, "name", 1 << 63}, &DeleteStreamName{3, OffsetName, "name"}, &CountSubscription{3, true},
 		&PutConsoleKey{"key"}, &LogOut{1 << 63, 300, 1 << 31, 1 << 33},
+		&PutPolicies{9, []PutPolicy{{0, true, "p", "^q", "all", -1, []byte{1}}, {Name: "o", Definition: []byte{2}}}},
 		&TrashMessages{9, runs}, &Settle{9, Undeliverable, runs},
 		&Schedule{Queue: 9, Sequence: 3, Message: Publish{RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b")}},
 		&EnqueueScheduled{Enqueue{"q", []Publish{{Vhost: 1, RoutingKey: "k", Properties: []byte{0, 0}, Body: []byte("b")}}}, []int64{1 << 41}},

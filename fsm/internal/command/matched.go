@@ -2,7 +2,7 @@ package command
 
 import "github.com/warrenmq/warren/fsm/internal/base/wire"
 
-// Matched applies a PutPolicy, DeletePolicy, PutQueue or PutExchange, or a Once, with the policy
+// Matched applies a change of policies, a PutQueue, a PutExchange or a Once, with the policy
 // patterns already matched against the names. It has the same effect as its Command and only saves
 // time. Machine.MatchPolicies builds it.
 type Matched struct {
@@ -31,7 +31,7 @@ func decodeMatched(d *Decoder) Command {
 		c.Matches = append(c.Matches, d.Uint())
 	}
 	switch op := Opcode(d.Byte()); op {
-	case OpPutPolicy, OpDeletePolicy, OpPutQueue, OpPutExchange, OpOnce:
+	case OpPutPolicy, OpPutPolicies, OpDeletePolicy, OpPutQueue, OpPutExchange, OpOnce:
 		c.Command = opcodes[op].decode(d)
 	default:
 		d.Fail()

@@ -110,6 +110,7 @@ const (
 	OpPutConsoleKey         Opcode = 136
 	OpLogOut                Opcode = 137
 	OpTrashMessages         Opcode = 138
+	OpPutPolicies           Opcode = 139
 )
 
 // definition describes an opcode. The definition of a released opcode never changes.
@@ -227,6 +228,7 @@ func init() {
 		OpPutConsoleKey:         {level: feature.Logouts, decode: decodePutConsoleKey},
 		OpLogOut:                {level: feature.Logouts, decode: decodeLogOut},
 		OpTrashMessages:         {level: feature.FullTrash, decode: decodeTrashMessages},
+		OpPutPolicies:           {level: feature.PolicyBatches, decode: decodePutPolicies},
 	}
 }
 

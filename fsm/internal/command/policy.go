@@ -35,6 +35,33 @@ func decodePutPolicy(d *Decoder) Command {
 		Priority: int64(d.Uint()), Definition: d.Bin()}
 }
 
+// PutPolicies sets several policies of a vhost, or none if one is refused. Each queue and exchange goes
+// directly from its old settings to its final ones. With a PutPolicy for each, it could get the limit of
+// a third policy in between.
+type PutPolicies struct {
+	Vhost    uint64
+	Policies []PutPolicy // their field Vhost is ignored
+}
+
+func (PutPolicies) opcode() Opcode { return OpPutPolicies }
+
+func (c PutPolicies) appendTo(b []byte) []byte {
+	b = wire.AppendArray(wire.AppendUint(wire.AppendArray(b, 2), c.Vhost), len(c.Policies))
+	for _, p := range c.Policies {
+		b = p.appendTo(b)
+	}
+	return b
+}
+
+func decodePutPolicies(d *Decoder) Command {
+	d.ExpectArray(2)
+	c := &PutPolicies{Vhost: d.Uint()}
+	for n := d.Array(); n > 0 && !d.Failed(); n-- {
+		c.Policies = append(c.Policies, *decodePutPolicy(d).(*PutPolicy))
+	}
+	return c
+}
+
 // DeletePolicy removes a policy. It fails with NotFound if the policy does not exist.
 type DeletePolicy struct {
 	Vhost    uint64

@@ -53,7 +53,7 @@ func Import(ctx context.Context, i *broker.Importer, d *Document, o Options) (re
 	if err := p.plan(); err != nil {
 		return nil, err
 	}
-	losses := i.Losses(ctx, draft)
+	losses := append([]string{}, i.Losses(ctx, draft)...)
 	if !o.DryRun {
 		if err := p.hashPasswords(); err != nil {
 			return nil, err

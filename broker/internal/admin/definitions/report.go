@@ -26,8 +26,9 @@ type Report struct {
 	Warnings []Note             `json:"warnings"`
 	// Links names the shovels and upstreams that begin to take messages from another broker.
 	Links []Note `json:"links,omitempty"`
-	// Losses says which queued messages the policies remove, and whose dead-lettering they end.
-	Losses []string `json:"losses,omitempty"`
+	// Losses says which queued messages the policies remove, and whose dead-lettering they end. It is
+	// never nil, so that clients can tell it from a release that does not predict them.
+	Losses []string `json:"losses"`
 	// Shovels holds the vhost and the name of each shovel that the import sets.
 	Shovels map[[2]string]bool `json:"-"`
 

@@ -26,8 +26,8 @@ func newPolicyTurns() policyTurns {
 	return policyTurns{semaphore.NewWeighted(allPolicies), semaphore.NewWeighted(1), semaphore.NewWeighted(1)}
 }
 
-// BeginPolicyChange waits for the vhost's other changes and declarations, checks a PutPolicy or
-// DeletePolicy, and returns the command to submit for it. Call end once that has a result.
+// BeginPolicyChange waits for the vhost's other changes and declarations, checks a change of
+// policies, and returns the command to submit for it. Call end once that has a result.
 func (p *Proposer) BeginPolicyChange(ctx context.Context, vhost uint64, c fsm.Command) (_ fsm.Command, end func(), err error) {
 	turn := p.tenantOf(vhost).policies
 	if err := turn.Acquire(ctx, allPolicies); err != nil {

@@ -152,6 +152,7 @@ var brokerOpcodes = map[string]string{
 	"FoundCluster":        "a cluster is formed",
 	"PutConsoleKey":       "the cluster has no key for the console's sessions",
 	"LogOut":              "only over HTTP, for the session of the request",
+	"PutPolicies":         "only in an import, which needs an administrator",
 	"TrashMessages":       "replaces a DeleteMessages that was already permitted",
 	"MarkNewCluster":      "no leader proposes it",
 	"SetDefaultLogin":     "a node's settings have a new password",

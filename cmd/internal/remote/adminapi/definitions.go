@@ -17,9 +17,9 @@ var Sections = []string{"global_parameters", "users", "vhosts", "permissions", "
 // Report is the outcome of an import into Warren.
 type Report struct {
 	DryRun   bool              `json:"dry_run"`
-	Counts   map[string]Counts `json:"counts"`           // by section
-	Links    []Note            `json:"links,omitempty"`  // that begin to take messages from another broker
-	Losses   []string          `json:"losses,omitempty"` // what the policies do to queued messages
+	Counts   map[string]Counts `json:"counts"`          // by section
+	Links    []Note            `json:"links,omitempty"` // that begin to take messages from another broker
+	Losses   []string          `json:"losses,omitzero"` // what the policies do to queued messages; nil if unknown
 	Skipped  []Note            `json:"skipped"`
 	Warnings []Note            `json:"warnings"`
 }

@@ -139,6 +139,7 @@ func testFixture(t *testing.T, name string, v variant) {
 	checkDefaultDeliveryLimit(t, n, level)
 	checkCombinedPolicies(t, n.Machine(), level)
 	checkVhostSetup(t, n.Machine(), level)
+	checkPolicyBatch(t, n.Machine(), level)
 	checkWorkQueues(t, n, level)
 	checkScheduled(t, n, level)
 	checkTrash(t, n, level)

@@ -66,6 +66,7 @@ func generate(t *testing.T, binary string, v variant) []byte {
 	writeEarlierTTL(t, w)
 	writeDefaultDeliveryLimit(t, w)
 	writeVhostSetup(t, w, v)
+	writePolicyBatch(t, w, v)
 	writeCombinedPolicies(t, w)
 	writeScheduled(t, w)
 	writeWorkQueues(t, w, v)

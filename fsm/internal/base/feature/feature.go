@@ -277,4 +277,6 @@ const (
 	// DueTimes is the level from which deliver-at-header reads more forms of a time, and a job that is
 	// due at once replaces the waiting one with its x-delay-id.
 	DueTimes = 29
+	// PolicyBatches is the level from which one command sets several policies of a vhost.
+	PolicyBatches = 29
 )

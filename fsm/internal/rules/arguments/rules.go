@@ -170,13 +170,3 @@ func (s *Settings) Limits(quorum bool) Limits {
 	}
 	return l
 }
-
-// WithLowerLimits returns r with those limits on length and retention that are lower in other. The result
-// dead-letters only if both do.
-func (r Rules) WithLowerLimits(other *Rules) Rules {
-	lower := func(a, b int64) int64 { return int64(min(uint64(a), uint64(b))) } // -1 stands for no limit
-	r.Length, r.Bytes = lower(r.Length, other.Length), lower(r.Bytes, other.Bytes)
-	r.TTL, r.RetainBytes = lower(r.TTL, other.TTL), lower(r.RetainBytes, other.RetainBytes)
-	r.SegmentBytes, r.DeadLetter = lower(r.SegmentBytes, other.SegmentBytes), r.DeadLetter && other.DeadLetter
-	return r
-}

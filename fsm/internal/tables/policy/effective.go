@@ -121,9 +121,10 @@ func (s *Set) merge(selected selection) *Effective {
 	return g
 }
 
-// Change is the replacement of one of a vhost's policies.
+// Change is the replacement of one of a vhost's policies, or of a batch.
 type Change struct {
 	set           *Set
+	all           *lists  // after a batch, which leaves the other fields empty
 	before, after *Policy // before is nil for a new policy, and after for a deleted one
 	successors    list    // the policies of its class that may select an object that had before
 	sameSelection bool    // after takes the place of before for the same objects
@@ -163,6 +164,9 @@ func (c *Change) After(g *Effective, number uint64, o Target) *Effective {
 // rematch returns the policies that apply to o after the change, given those that applied so far. It
 // needs no lock.
 func (c *Change) rematch(selected selection, o Target) selection {
+	if c.all != nil {
+		return c.all.match(o)
+	}
 	before, after := c.before, c.after
 	if before != nil && selected[before.class] == before {
 		if c.sameSelection {

@@ -181,12 +181,19 @@ func (s *Set) PlanChange(before, after *Policy, objects Objects, level uint16) *
 	if before == nil && !(&lists{{after}}).mayBeCostly(objects.Count) { // no other pattern runs
 		return nil
 	}
-	next := s.lists.clone()
-	next.replace(before, after)
-	if before != nil && after != nil && before.Equal(after) || !next.mayBeCostly(objects.Count) {
+	if before != nil && after != nil && before.Equal(after) {
 		return nil
 	}
-	change := s.newChange(next, before, after)
+	next := s.lists.clone()
+	next.replace(before, after)
+	return s.plan(s.newChange(next, before, after), next, objects, level)
+}
+
+// plan matches the objects as after a change that results in the lists next, unless that is cheap.
+func (s *Set) plan(change Change, next lists, objects Objects, level uint16) *Job {
+	if !next.mayBeCostly(objects.Count) {
+		return nil
+	}
 	return &Job{result: command.Matched{Vhost: s.number, Policies: s.Digest(level), Upto: objects.Upto},
 		lists: next, objects: slices.AppendSeq(make([]Object, 0, objects.Count), objects.All), match: change.rematch}
 }

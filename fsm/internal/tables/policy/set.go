@@ -66,9 +66,8 @@ func (t *Table) Verify() error {
 		for _, p := range s.All() {
 			sum += p.digest()
 		}
-		removed := func(p *Policy) bool { return p != nil && s.Find(p.operator, p.name) != p }
 		for selected := range s.effective {
-			if slices.ContainsFunc(selected[:], removed) {
+			if slices.ContainsFunc(selected[:], s.lacks) {
 				return fmt.Errorf("vhost %s keeps a removed policy", s.name)
 			}
 		}
