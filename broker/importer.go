@@ -63,9 +63,14 @@ func (i *Importer) Close() { <-i.turn }
 // Draft returns a copy of the current definitions.
 func (i *Importer) Draft() (fsm.Draft, error) { return i.machine.Draft() }
 
-// Losses predicts what the policies of a draft would do to stored messages, in sentences.
+// Losses predicts what the changes in a draft would do to stored messages, in sentences.
 func (i *Importer) Losses(ctx context.Context, d fsm.Draft) []string {
 	return i.machine.PreviewPolicyLosses(d.Effects, i.leadership.clock.Now(), i.leadership.duties.TrashBounds(ctx)).Losses
+}
+
+// InterimLoss is fsm.Machine.InterimLoss for a draft.
+func (i *Importer) InterimLoss(d fsm.Draft) string {
+	return i.machine.InterimLoss(d.Effects, i.leadership.clock.Now())
 }
 
 // Definitions returns the current definitions of a vhost, or of the whole cluster for "".

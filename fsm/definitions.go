@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/base/ordered"
 	"github.com/warrenmq/warren/fsm/internal/command"
 	"github.com/warrenmq/warren/fsm/internal/msgstore"
@@ -155,7 +156,9 @@ func (m *Machine) Draft() (Draft, error) {
 	}
 	copied := &Machine{opaqueState: s}
 	copied.featureLevel.Store(uint32(s.featureLevel))
-	return Draft{copied, PolicyEffects{rules: map[uint64]*arguments.Rules{}}, s.lastNumber}, nil
+	effects := PolicyEffects{rules: map[uint64]*arguments.Rules{}, interim: map[uint64][]*arguments.Rules{},
+		trashTimes: map[uint64]int64{}}
+	return Draft{copied, effects, s.lastNumber}, nil
 }
 
 // Try applies a command to the draft as Apply would, and reports whether that changed anything.
@@ -166,9 +169,13 @@ func (d Draft) Try(c Command) (r Result, changed bool) {
 	s := stateOf(d.Machine)
 	s.entry, s.events.entry = applyContext{bodies: &d.bodies}, Events{}
 	s.entry.rulesChanged = func(q *queue) {
-		if q.number <= d.lastNumber {
-			d.Effects.rules[q.number] = new(q.rules)
+		if q.number > d.lastNumber {
+			return
 		}
+		if previous := d.Effects.rules[q.number]; previous != nil && s.featureLevel < feature.PolicyBatches {
+			d.Effects.interim[q.number] = append(d.Effects.interim[q.number], previous)
+		}
+		d.Effects.rules[q.number] = new(q.rules)
 	}
 	before := s.objectSum()
 	encoded := command.NewDecoder(command.Append(nil, c))
@@ -177,6 +184,9 @@ func (d Draft) Try(c Command) (r Result, changed bool) {
 		return refuse(PreconditionFailed, "a value is out of range"), false
 	}
 	s.flushDirty()
+	if put, ok := c.(PutTrashTime); ok && r.Code == OK {
+		d.Effects.trashTimes[put.Vhost] = int64(put.Time)
+	}
 	d.featureLevel.Store(uint32(s.featureLevel))
 	return r, r.Created || s.objectSum() != before && OpcodeOf(c) != OpPutQueue
 }

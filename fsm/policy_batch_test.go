@@ -58,7 +58,7 @@ func TestBatchGivesQueuesOnlyTheirFinalLimits(t *testing.T) {
 	w := newHarnessAt(t, feature.Max)
 	w.do(limit("own", "^q", 9, 1<<20), limit("fallback", "^q", 0, 2))
 	w.filledQueue("q", 100, "x-queue-type", "stream")
-	w.one(PutPolicies{1, []PutPolicy{limit("own", "^other", 9, 1<<20), limit("fallback", "^q", 0, 1<<20)}})
+	w.one(PutPolicies{Vhost: 1, Policies: []PutPolicy{limit("own", "^other", 9, 1<<20), limit("fallback", "^q", 0, 1<<20)}})
 	q, _ := w.Queue(1, "q")
 	w.is("the policy", q.Policy, "fallback")
 	w.is("the messages", q.Messages, uint64(100))
@@ -71,7 +71,7 @@ func TestRefusedBatchChangesNothing(t *testing.T) {
 	w.one(PutLimit{Vhost: 1, Name: "max-topology-bytes", Value: int64(w.VhostSize(1).TopologyBytes)})
 	policies, objects := w.Policies(1, false), w.policiesByObject()
 	for reason, last := range map[string]PutPolicy{"Validation failed": policyFor("new", "["), "max-topology-bytes": policyFor("new", "q")} {
-		w.wantRefusal(w.one(PutPolicies{1, []PutPolicy{policyFor("old", "^x"), last}}), reason)
+		w.wantRefusal(w.one(PutPolicies{Vhost: 1, Policies: []PutPolicy{policyFor("old", "^x"), last}}), reason)
 		w.is("the policies", w.Policies(1, false), policies)
 		w.is("the objects' policies", w.policiesByObject(), objects)
 	}

@@ -1,6 +1,9 @@
 package fsm
 
 import (
+	"slices"
+
+	"github.com/warrenmq/warren/fsm/internal/base/feature"
 	"github.com/warrenmq/warren/fsm/internal/rules/arguments"
 	"github.com/warrenmq/warren/fsm/internal/rules/removal"
 )
@@ -31,9 +34,53 @@ func (m *Machine) PreviewPolicyLosses(e PolicyEffects, now int64, bounds func() 
 		}
 		m.mu.RUnlock()
 	}
+	for i, p := range planned {
+		if ms, changed := e.trashTimes[p.origin.Vhost]; changed && ms == 0 && p.fate == removal.Trashed {
+			planned[i].fate = trashIsOff
+		}
+	}
 	preview, report := forecast(m, planned, bounds)
-	preview.Losses = report.PolicySentences(ending, e.unexamined)
+	preview.Losses = append(report.PolicySentences(ending, e.unexamined), m.trashLosses(e.trashTimes, now)...)
 	return preview
+}
+
+// trashLosses names the messages in the trash that new times, by vhost, would delete at once.
+func (m *Machine) trashLosses(times map[uint64]int64, now int64) []string {
+	if len(times) == 0 {
+		return nil
+	}
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	var vhosts removal.Names
+	ended := map[uint64]uint64{}
+	for _, e := range stateOf(m).trash.Entries() {
+		if ms, changed := times[e.Vhost]; changed && (ms == 0 || e.Changed+ms <= now) {
+			ended[e.Vhost] += e.Sizes.Count
+		}
+	}
+	var messages uint64
+	for number, n := range ended {
+		vhosts.Add(stateOf(m).vhosts[number].name)
+		messages += n
+	}
+	return removal.TrashSentences(vhosts, messages)
+}
+
+// InterimLoss returns a sentence if the policies of a draft have to be set one at a time, and a queue would
+// then lose messages that its final settings keep. Otherwise it returns "".
+func (m *Machine) InterimLoss(e PolicyEffects, now int64) string {
+	var losing removal.Names
+	for number, interim := range e.interim {
+		m.mu.RLock()
+		if s, q := stateOf(m), stateOf(m).queues[number]; q != nil {
+			evicted := func(rules *arguments.Rules) uint64 { return s.planEviction(q, rules, now).sizes.Count }
+			if slices.ContainsFunc(interim, func(r *arguments.Rules) bool { return evicted(r) > evicted(e.rules[number]) }) {
+				losing.Add(q.name)
+			}
+		}
+		m.mu.RUnlock()
+	}
+	return removal.InterimSentence(losing, feature.PolicyBatches)
 }
 
 // expiresSooner reports whether q is unused, and new rules would delete it sooner if it stays so.

@@ -12,6 +12,10 @@ type PolicyEffects struct {
 
 	rules      map[uint64]*arguments.Rules // the new rules of the affected queues, by number
 	unexamined int
+
+	// Only a Draft sets these.
+	interim    map[uint64][]*arguments.Rules // the rules that each queue has had between its old and its new ones
+	trashTimes map[uint64]int64              // the new ones, by vhost
 }
 
 // PreviewPolicy returns what a PutPolicy or DeletePolicy would do to a

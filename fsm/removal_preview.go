@@ -46,6 +46,8 @@ type plannedRemoval struct {
 	whenUnused bool // the removal follows only if the queue stays unused
 }
 
+var trashIsOff = removal.Final("the trash of the virtual host is off")
+
 // plan starts a removal of messages from q, which the caller then adds.
 func (s *state) plan(q *queue, name string, why removal.Reason) plannedRemoval {
 	origin, kept := s.trashOrigin(q, why)
@@ -54,7 +56,7 @@ func (s *state) plan(q *queue, name string, why removal.Reason) plannedRemoval {
 	case kept:
 		p.fate = removal.Trashed
 	case s.trash.Time(q.vhost.number) == 0:
-		p.fate = removal.Final("the trash of the virtual host is off")
+		p.fate = trashIsOff
 	case !q.durable && !q.isDelayQueue():
 		p.fate = removal.Final("the trash keeps only messages of durable queues")
 	case s.featureLevel < feature.FullTrash:

@@ -101,7 +101,7 @@ func (c *importDefinitions) Run(ctx context.Context, command *kong.Context, std 
 		err = c.printReport(std.Out, report)
 	}
 	if skipped := report.Total().Skipped; err == nil && skipped > 0 && !c.DryRun {
-		return fmt.Errorf("%d entries were skipped; the report gives the reasons", skipped)
+		return fmt.Errorf("skipped %d of the entries; the report gives the reasons", skipped)
 	}
 	return err
 }

@@ -15,15 +15,8 @@ func (c *importDefinitions) confirmEffects(ctx context.Context, api *adminapi.Cl
 		return nil
 	}
 	preview, err := api.Import(ctx, vhost, file, true)
-	if err != nil {
+	if err != nil || len(preview.Links)+len(lossesOf(preview)) == 0 {
 		return err
-	}
-	changes := func(section string) bool { n := preview.Counts[section]; return n.Created+n.Updated > 0 }
-	if preview.Losses == nil && (changes("policies") || changes("parameters")) {
-		preview.Losses = []string{"the effect of policies and parameters on queues was not checked: " + errNoPrediction.Error()}
-	}
-	if len(preview.Links)+len(preview.Losses) == 0 {
-		return nil
 	}
 	c.printEffects(std.Err, preview)
 	if keyboard(std.In) == nil || c.File == standardStream {
@@ -37,5 +30,14 @@ func (c *importDefinitions) printEffects(out io.Writer, r adminapi.Report) {
 	for _, n := range r.Links {
 		_ = printLine(out, "%s", c.locate(n)) // a failure to warn must not fail the command
 	}
-	warnAll(out, r.Losses)
+	warnAll(out, lossesOf(r))
+}
+
+// lossesOf returns the losses in a report or, if the leader predicts none, a warning that there may be some.
+func lossesOf(r adminapi.Report) []string {
+	changes := func(section string) bool { n := r.Counts[section]; return n.Created+n.Updated > 0 }
+	if r.Losses == nil && (changes("policies") || changes("parameters")) {
+		return []string{"the effect of policies and parameters on queues was not checked: " + errNoPrediction.Error()}
+	}
+	return r.Losses
 }

@@ -59,29 +59,61 @@ func TestImportEvictsNothingThatALaterPolicyKeeps(t *testing.T) {
 	}
 }
 
-// With one policy at a time, each of these edits would give the queue the limit of cap in between.
+func limitPolicy(name, pattern string, priority, limit int) string {
+	return fmt.Sprintf(`{"vhost": "/", "name": %q, "pattern": %q, "priority": %d, "definition": {"max-length": %d}}`,
+		name, pattern, priority, limit)
+}
+
+// With one policy at a time, each of these edits would give the queue q the limit of cap in between.
+var policyEdits = map[string][]string{
+	"the fallback is raised":   {limitPolicy("own", "^other", 9, 9), limitPolicy("cap", ".*", 0, 9)},
+	"a new policy takes over":  {limitPolicy("own", "^other", 9, 9), limitPolicy("new", "^q", 5, 9)},
+	"two policies swap queues": {limitPolicy("own", "^other", 9, 9), limitPolicy("others", "^q", 8, 9)},
+	"only priorities change":   {limitPolicy("own", "^q", -1, 9), limitPolicy("cap", ".*", -2, 1)},
+}
+
+func preparePolicyEdits(t *testing.T) {
+	file := writePolicies(t, capAtOne, limitPolicy("own", "^q", 9, 9), limitPolicy("others", "^other", 8, 9))
+	expectOutput(t, "definitions import "+file, 0, "imported")
+	warren(t, "a\nb\nc\n", "publish", "", "q")
+}
+
 func TestImportGivesAQueueOnlyItsFinalLimit(t *testing.T) {
-	policy := func(name, pattern string, priority, limit int) string {
-		return fmt.Sprintf(`{"vhost": "/", "name": %q, "pattern": %q, "priority": %d, "definition": {"max-length": %d}}`,
-			name, pattern, priority, limit)
-	}
-	for name, edits := range map[string][]string{
-		"the fallback is raised":   {policy("own", "^other", 9, 9), policy("cap", ".*", 0, 9)},
-		"a new policy takes over":  {policy("own", "^other", 9, 9), policy("new", "^q", 5, 9)},
-		"two policies swap queues": {policy("own", "^other", 9, 9), policy("others", "^q", 8, 9)},
-		"only priorities change":   {policy("own", "^q", -1, 9), policy("cap", ".*", -2, 1)},
-	} {
+	for name, edits := range policyEdits {
 		t.Run(name, func(t *testing.T) {
 			nodeWithQueue(t)
-			before := writePolicies(t, capAtOne, policy("own", "^q", 9, 9), policy("others", "^other", 8, 9))
-			expectOutput(t, "definitions import "+before, 0, "imported")
-			warren(t, "a\nb\nc\n", "publish", "", "q")
+			preparePolicyEdits(t)
 			expectOutput(t, "definitions import "+writePolicies(t, edits...), 0, "imported")
 			warren(t, "d\n", "publish", "", "q")
 			expectOutput(t, "purge q", 0, "purged 4 messages")
 			expectOutput(t, "definitions import "+writePolicies(t, edits...), 0, "nothing was changed")
 		})
 	}
+}
+
+func TestImportAtALowerLevelRefusesANeedlessEviction(t *testing.T) {
+	nodeWithQueue(t, "--max-feature-level", "28")
+	preparePolicyEdits(t)
+	for _, edits := range policyEdits {
+		expectOutput(t, "definitions import --yes "+writePolicies(t, edits...), 1, `would remove messages from queue "q" in between`)
+	}
+	expectOutput(t, "purge q --yes", 0, "purged 3 messages")
+	expectOutput(t, "definitions import "+writePolicies(t, policyEdits["two policies swap queues"]...), 0, "imported")
+}
+
+func TestImportAsksBeforeItShortensTheTrash(t *testing.T) {
+	nodeWithQueue(t)
+	warren(t, "a\nb\n", "publish", "", "q")
+	warren(t, "", "purge", "q")
+	warren(t, "a\nb\nc\nd\n", "publish", "", "q")
+	withTrash := func(ms int, policies string) string {
+		file := filepath.Join(t.TempDir(), "definitions.json")
+		must(t, os.WriteFile(file, fmt.Appendf(nil, `{"vhosts": [{"name": "/", "trash_ms": %d}], "policies": [%s]}`, ms, policies), 0o600))
+		return "definitions import " + file
+	}
+	expectOutput(t, withTrash(0, ""), 2, `this deletes 2 messages from the trash of virtual host "/" for good`)
+	expectOutput(t, withTrash(0, capAtOne), 2, `this deletes 3 messages from queue "q" for good, because the trash of the virtual host is off`)
+	expectOutput(t, withTrash(3_600_000, ""), 0, "imported")
 }
 
 func TestImportRefusesMorePoliciesThanOneCommandHolds(t *testing.T) {
@@ -107,6 +139,9 @@ func TestImportAsksIfTheLeaderPredictsNoLosses(t *testing.T) {
 		}))
 		want := map[int]string{0: "imported", 2: "does not predict lost messages"}[status]
 		expectOutput(t, "definitions import --http "+leader.Listener.Addr().String()+" "+writePolicies(t, capAtOne), status, want)
+		if status != 0 {
+			expectOutput(t, "definitions import --dry-run --http "+leader.Listener.Addr().String()+" "+writePolicies(t, capAtOne), 0, want)
+		}
 		leader.Close()
 		if imported := imports.Load() > 0; imported != (status == 0) {
 			t.Errorf("%s: imported is %v with status %d", section, imported, status)

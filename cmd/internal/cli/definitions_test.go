@@ -26,7 +26,7 @@ func TestDefinitionsCommands(t *testing.T) {
 	}
 	expect(file, "import - --dry-run", 0, "changed nothing", `skipped: standard input:2:36: queue "log\x1b" in vhost "v"`)
 	expect("", "export --vhost v", 1, `virtual host "v" does not exist`)
-	expect(file, "import - --json --http "+p.http, 1, `"created": 1`, "1 entries were skipped")
+	expect(file, "import - --json --http "+p.http, 1, `"created": 1`, "skipped 1 of the entries")
 	expect(`{"queues":[{"name":"q"},7]}`, "import -", 1, "nothing was imported", "standard input:1:12: queue", ":1:25: queues[1]")
 	expect("{", "import - --json", 1, `"problems"`)
 	expect("", "export --user app --password wrong --http "+p.http, 1, "Login failed")

@@ -12,9 +12,9 @@ import (
 )
 
 // nodeWithQueue starts a node with the queue q and points WARREN_SERVERS at it.
-func nodeWithQueue(t *testing.T) *process {
+func nodeWithQueue(t *testing.T, flags ...string) *process {
 	t.Helper()
-	node := startNode(t, anyPorts(t.TempDir())...)
+	node := startNode(t, append(anyPorts(t.TempDir()), flags...)...)
 	t.Setenv("WARREN_SERVERS", node.native)
 	warren(t, "", "declare", "queue", "q", "--timeout", "1m")
 	warren(t, "", "bind", "amq.fanout", "q")

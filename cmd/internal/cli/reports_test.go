@@ -103,7 +103,7 @@ func TestCommandsReportWhatHappened(t *testing.T) {
 			step{"peek a --truncate 5", 0, "", "--truncate"},
 			step{"move a --to b --limit 0", 2, "", "--limit 0"},
 			step{"redrive a --limit 0", 2, "", "--limit 0"},
-			step{"definitions import " + file, 1, "except for 1 skipped", "1 entries were skipped"},
+			step{"definitions import " + file, 1, "except for 1 skipped", "skipped 1 of the entries"},
 			step{line: "set permission app --vhost quorum --read .*"})
 		for _, list := range []string{"permissions", "limits", "topic-permissions", "connections"} {
 			warren(t, "", "set", "limit", "max-connections", "99")

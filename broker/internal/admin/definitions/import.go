@@ -53,6 +53,10 @@ func Import(ctx context.Context, i *broker.Importer, d *Document, o Options) (re
 	if err := p.plan(); err != nil {
 		return nil, err
 	}
+	if reason := i.InterimLoss(draft); reason != "" {
+		p.problems.add(Note{at: d.roots[0], Reason: reason})
+		return nil, p.problems.invalid()
+	}
 	losses := append([]string{}, i.Losses(ctx, draft)...)
 	if !o.DryRun {
 		if err := p.hashPasswords(); err != nil {

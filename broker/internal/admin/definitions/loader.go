@@ -186,6 +186,9 @@ func (l *Loader) load(ctx context.Context, state *fsm.Machine, i *broker.Importe
 	}
 	l.logNotes("skipped a definition", report.Skipped)
 	l.logNotes("loaded a definition with a warning", report.Warnings)
+	for _, loss := range report.Losses {
+		l.log.Warn("loaded definitions that affect stored messages", "effect", loss)
+	}
 	t := report.Total()
 	l.log.Info("loaded definitions", "audit", "definitions.load", "created", t.Created, "updated", t.Updated,
 		"unchanged", t.Unchanged, "skipped", t.Skipped, "warnings", len(report.Warnings))

@@ -26,7 +26,7 @@ type Report struct {
 	Warnings []Note             `json:"warnings"`
 	// Links names the shovels and upstreams that begin to take messages from another broker.
 	Links []Note `json:"links,omitempty"`
-	// Losses says which queued messages the policies remove, and whose dead-lettering they end. It is
+	// Losses says which stored messages the import removes, and whose dead-lettering it ends. It is
 	// never nil, so that clients can tell it from a release that does not predict them.
 	Losses []string `json:"losses"`
 	// Shovels holds the vhost and the name of each shovel that the import sets.

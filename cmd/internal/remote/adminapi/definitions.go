@@ -19,7 +19,7 @@ type Report struct {
 	DryRun   bool              `json:"dry_run"`
 	Counts   map[string]Counts `json:"counts"`          // by section
 	Links    []Note            `json:"links,omitempty"` // that begin to take messages from another broker
-	Losses   []string          `json:"losses,omitzero"` // what the policies do to queued messages; nil if unknown
+	Losses   []string          `json:"losses,omitzero"` // what the import does to stored messages; nil if unknown
 	Skipped  []Note            `json:"skipped"`
 	Warnings []Note            `json:"warnings"`
 }

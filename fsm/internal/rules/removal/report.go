@@ -106,6 +106,25 @@ func (r Report) PolicySentences(ending Names, unexamined int) []string {
 	return list
 }
 
+// InterimSentence names the queues that would lose messages between two policies below a feature level. It
+// returns "" if there are none.
+func InterimSentence(queues Names, level uint16) string {
+	if queues.Count == 0 {
+		return ""
+	}
+	return fmt.Sprintf("below feature level %d, policies are set one at a time, and a lower limit would remove messages "+
+		"from %s in between; finish the upgrade, or first set the policy that takes over", level, queues.describe("queue"))
+}
+
+// TrashSentences describes the messages, if any, that a shorter time deletes from the trash of vhosts.
+func TrashSentences(vhosts Names, messages uint64) []string {
+	if messages == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("this deletes %s from the trash of %s for good", plural(messages, "message"),
+		vhosts.describe("virtual host"))}
+}
+
 // VhostSentence describes the deletion of a vhost. messages includes the trashed ones.
 func VhostSentence(queues, messages, trashed uint64) string {
 	text := fmt.Sprintf("this deletes %s and %s for good", plural(queues, "queue"), plural(messages, "message"))
