@@ -205,12 +205,16 @@ func (p *Proposer) takeTurn(e *entry, q *Queue) turnEnd {
 	if q.mustYield() {
 		return yielded
 	}
+	first := !e.begun
 	for limit := e.bytes + TurnBytes; q.head < len(q.items) && (q.priority || e.bytes < limit) && !e.isFull(); {
 		s := &q.items[q.head]
 		if s.Settlement != nil {
 			s.Size = s.Settlement.Size()
 		}
 		if e.bytes+s.Size > e.maxBytes && (e.begun || q.priority && e.bytes > 0) {
+			if first && e.begun { // it has had a whole entry, and would otherwise begin every one
+				return served
+			}
 			return tooLarge
 		}
 		if p.mustDelay(e, q, s.fanOut) { // saves another estimate

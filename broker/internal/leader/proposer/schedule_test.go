@@ -107,6 +107,30 @@ func TestManyConnectionsGiveAVhostNoLargerShare(t *testing.T) {
 	}
 }
 
+// An entry may be smaller than a turn: a short one at its lowest limit, or any with a small EntryBytes.
+func TestQueueThatFillsAnEntryGivesUpItsPlace(t *testing.T) {
+	for name, entryBytes := range map[string]int{"short entries": defaultEntryBytes, "small entries": 4000} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newTenants(t, Options{EntryBytes: entryBytes})
+			f.submit(busyVhost, publishes(busyVhost, "", 500, 1000)...)
+			f.submit(f.quietVhost, publishes(f.quietVhost, "", 500, 1000)...)
+			if entryBytes == defaultEntryBytes {
+				f.noteWait(f.NewQueue(), time.Now())
+			}
+			taken := map[uint64]int{}
+			for range 4 {
+				commands, _ := f.next()
+				for vhost, n := range commands {
+					taken[vhost] += n
+				}
+			}
+			if first, second := taken[busyVhost], taken[f.quietVhost]; first == 0 || first != second {
+				t.Errorf("%s: the vhosts have %d and %d commands in four entries, want equal shares", name, first, second)
+			}
+		})
+	}
+}
+
 func TestMaxInFlightSparesAVhostThatHasLittle(t *testing.T) {
 	f := newTenants(t, Options{MaxInFlight: 1 << 20})
 	busy := f.submit(busyVhost, publishes(busyVhost, "", 1, 1<<20)...)
